@@ -14,7 +14,7 @@ const EXTENDED = [
   'spec/billing/*.test.ts',
   'spec/challenge/artifact.test.ts',
   'spec/cli/{counters,credits,export,failover,import,leader,members,quotas,restore,tokens,top}.test.ts',
-  'spec/client/{adapters,checker,cluster,middleware,package,plans,runtimes}.test.ts',
+  'spec/client/{adapters,checker,cluster,jobs,middleware,package,plans,runtimes}.test.ts',
   'spec/cluster/!(configuration|many).test.ts',
   'spec/codec/{messages,state}.test.ts',
   'spec/compatibility/*.test.ts',

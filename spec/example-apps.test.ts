@@ -55,7 +55,7 @@ async function faultyNodes(t: ExecutionContext) {
   const forward = (node: NodeProcess, incoming: IncomingMessage, outgoing: ServerResponse) => {
     const { method, url, headers } = incoming;
     const isWrite = method !== 'GET' || 'quorate-limit' in headers;
-    const write = `${method} ${url} ${headers['idempotency-key'] ?? headers['quorate-limit']}`;
+    const write = `${method} ${url} ${headers['idempotency-key'] ?? headers['idempotency-sequence'] ?? headers['quorate-limit']}`;
     const earlier = attempts.get(write) ?? [];
     const fault = isWrite ? FAULTS[earlier.length] : undefined;
     if (isWrite) attempts.set(write, [...earlier, node.id]);
@@ -215,8 +215,13 @@ curlTest('the Express app charges each request once, and reports the quota (need
   const session = section('A rate-limited API').replaceAll('127.0.0.1:3000', host);
   await checkSession(t, session.replaceAll('127.0.0.1:7777', `${cluster.nodes[0]?.node}`));
   t.regex((await get('/hello', 'key-2')).headers.get('RateLimit') ?? '', /"month";r=999;/);
-  t.like(await (await get('/quota', 'key-1')).json(), { value: '2', remaining: '0' });
+  t.like(await (await get('/quota', 'key-1')).json(), { remaining: '0' });
   t.is((await get('/hello', 'wrong')).status, 401);
+  // It delivers its commits before it exits.
+  app.kill('SIGTERM');
+  await once(app, 'exit');
+  for (const [name, body] of Object.entries({ 'api:stark': '2', 'api:wayne': '1' }))
+    t.like(await cluster.nodes[0]?.request('GET', `/counter/${name}/consistent_value`), { body });
   assertFailedOver(t, attempts);
 });
 

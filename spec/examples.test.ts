@@ -76,7 +76,8 @@ test.serial('no example is in a kind of code block that these tests would miss',
     ['```yaml', '```console'],
     // spec/billing/stripe.test.ts runs the first two.
     ['```yaml', '```ts', '```console'],
-    ['```sh', '```js'],
+    // Those are fragments. spec/client/jobs.test.ts follows their advice.
+    ['```sh', '```js', '```ts'],
   ]);
 });
 

@@ -12,7 +12,7 @@ export const ERRORS = {
     'tls-required':
       'The node accepts only TLS connections. Use https://, or pass --tls-ca to the quorate command.',
     'key-ahead':
-      "The timestamp in the Idempotency-Key is more than 10 seconds ahead of the node's clock. This request " +
+      "The timestamp in the Idempotency-Sequence is more than 10 seconds ahead of the node's clock. This request " +
       'changed nothing. Create a new key from the "time" in the response, and fix the client\'s clock.',
     'address-mismatch':
       'The node list must contain exactly one address that belongs to the node that receives it. Nothing was ' +
@@ -96,10 +96,10 @@ export const ERRORS = {
       'Plain increments have made the value too large for bounds, holds and idempotency keys. Nothing was changed. Add' +
       ' without them, or reset the counter.',
     'key-superseded':
-      'A higher sequence number of this Idempotency-Key was already used, so the outcome of this request is ' +
+      'A higher number of this Idempotency-Sequence was already used, so the outcome of this request is ' +
       'unknown. Wait for each response before you use the next number, and continue with a new key.',
     'key-too-old':
-      'The Idempotency-Key is a sequence whose UUID is more than an hour old and no longer remembered, so the ' +
+      'The UUID of the Idempotency-Sequence is more than an hour old and no longer remembered, so the ' +
       "outcome is unknown. On a first attempt, the client's clock is slow or its UUID was idle for too long: " +
       'create a new UUID from the "time" in the response. On a retry, read the counter before you write again.',
     'hold-ended':

@@ -10,7 +10,7 @@ export const MAX = 1_000_000_000;
 export const LIMIT = `${MAX}/month`;
 const POLICIES = 1_000;
 
-export const keyHeader = (key: string): string => `Idempotency-Key: ${key}\r\n`;
+export const keyHeader = (key: string, name = 'Idempotency-Key'): string => `${name}: ${key}\r\n`;
 
 export const sendBatch = (client: LoadClient, names: readonly string[]): Promise<LoadResponse> =>
   client.post('/counters', names.map((name) => `${name} 1\n`).join(''));

@@ -28,8 +28,8 @@ const post =
   (client: LoadClient, name: string) =>
     client.post(`/counter/${name}${query}`, body);
 const get = (route: string) => (client: LoadClient, name: string) => client.get(`/counter/${name}/${route}`);
-const withKey = (key: (client: LoadClient) => string) =>
-  http((client, name) => client.post(`/counter/${name}?max=${MAX}`, '1', keyHeader(key(client))));
+const withKey = (key: (client: LoadClient) => string, header?: string) =>
+  http((client, name) => client.post(`/counter/${name}?max=${MAX}`, '1', keyHeader(key(client), header)));
 const read = (route: string) => ({ load: http(get(route), { isRead: true }), isFilled: true }) as const;
 
 const plain = http(post());
@@ -43,7 +43,7 @@ const sequence = withKey((client) => {
   const own = sequences.get(client) ?? { uuid: uuidAt(Date.now(), ++started), number: 0 };
   sequences.set(client, own);
   return `${own.uuid}/${++own.number}`;
-});
+}, 'Idempotency-Sequence');
 
 const hold = http(async (client, name) => {
   const path = `/counter/${name}/holds/${randomUUID()}`;

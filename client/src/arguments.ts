@@ -172,6 +172,7 @@ const FLAGS = ['erase', 'force', 'saturate'];
 
 /** What replaces the options of version 1 that are gone. */
 const REMOVED = new Map([
+  ['force', 'force applies only to commit; withHold and withHolds always count the work that was done'],
   ['history', 'history was removed; put it in a policy for the counter'],
   [
     'replace',
@@ -192,6 +193,13 @@ export function checkOptions(options: object, known: readonly string[], what = '
     if (FLAGS.includes(name) && value !== undefined && typeof value !== 'boolean')
       throw invalid(`${name} must be true or false; got ${show(value)}`);
   }
+}
+
+/** Checks options that are either functions or undefined. */
+export function checkFunctions(options: Readonly<Record<string, unknown>>): void {
+  for (const [name, value] of Object.entries(options))
+    if (value !== undefined && typeof value !== 'function')
+      throw invalid(`${name} must be a function; got ${show(value)}`);
 }
 
 export function isExactInteger(value: Integer): boolean {

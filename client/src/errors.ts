@@ -8,7 +8,7 @@ export class QuorateError extends Error {
   override name = 'QuorateError';
   /**
    * A stable identifier to match on instead of the message. It is the node's error code, or one of the client's own:
-   * `invalid-argument`, `too-many-calls`, `no-response`, `bad-response`, `report-incomplete` or `commit-failed`.
+   * `invalid-argument`, `too-many-calls`, `no-response`, `bad-response` or `report-incomplete`.
    */
   readonly code: string;
 

@@ -70,8 +70,8 @@ export interface Destination {
 export const SEND_ALONE = noReply('the node does not accept batches', false);
 
 /** An element of `requests` in the body of `POST /counters/batch`. */
-function fieldsOf({ method, path, body, key, headers }: Request): object {
-  return { method, path, body, key, retention: headers['Idempotency-TTL'] };
+function fieldsOf({ method, path, body, key, sequence, headers }: Request): object {
+  return { method, path, body, key, sequence, retention: headers['Idempotency-TTL'] };
 }
 
 export class Exchange implements Receiver {
@@ -122,9 +122,9 @@ export class Exchange implements Receiver {
       const headers = { 'Content-Type': 'application/json', ...common };
       return { method: 'POST', path: '/counters/batch', headers, body };
     }
-    const { method, path, headers, body, key } = (items[0] as Item).request;
+    const { method, path, headers, body, sequence } = (items[0] as Item).request;
     // A caller's key may need escaping, so it is in `headers` already.
-    const generated = key === undefined ? {} : { 'Idempotency-Key': `"${key}"` };
+    const generated = sequence === undefined ? {} : { 'Idempotency-Sequence': sequence };
     return {
       method,
       path,

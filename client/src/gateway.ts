@@ -5,10 +5,12 @@
 import { QuorateError } from './errors.ts';
 import { randomId } from './keys.ts';
 import { Lane } from './lane.ts';
-import { COOLDOWN_MS, MAX_CALLS, MIN_ATTEMPT_MS } from './limits.ts';
+import { COOLDOWN_MS, MAX_CALLS, MAX_REJECTED, MIN_ATTEMPT_MS, REJECTED_MS } from './limits.ts';
 import { NOT_SENT } from './node.ts';
 import { type Nodes, sleep } from './nodes.ts';
-import { isFinal, PLAN_UNKNOWN, type Reply, type Request } from './reply.ts';
+import { announce, type OnNotice } from './notices.ts';
+import { RecentMap } from './recent.ts';
+import { isFinal, overloadOf, PLAN_UNKNOWN, type Reply, type Request } from './reply.ts';
 
 export type Verdict =
   | { readonly type: 'admitted' | 'rejected'; readonly reply: Reply }
@@ -18,6 +20,15 @@ export type Verdict =
    */
   | { readonly type: 'outage' | 'busy' | 'misconfigured'; readonly error: QuorateError };
 
+/** Asks for a hold instead of a charge. */
+export interface Reservation {
+  readonly id: string;
+  /** Called just before each attempt is sent. */
+  readonly onSend: () => void;
+  /** Called for each attempt that may have placed the hold, or may still do so, without saying so. */
+  readonly onDoubt: () => void;
+}
+
 export class Gateway {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
@@ -25,29 +36,39 @@ export class Gateway {
   readonly #lane: Lane;
   /** The cluster is known to be down until this time. A check that is decided moves it to the present. */
   #downUntil = 0;
+  readonly #onNotice: OnNotice | undefined;
+  /** The latest rejection of each customer, and until when it stands. */
+  readonly #rejected = new RecentMap<{ readonly until: number; readonly isTooFast: boolean }>(MAX_REJECTED);
 
-  constructor(nodes: Nodes, timeoutMs: number, token: string | undefined) {
+  constructor(nodes: Nodes, timeoutMs: number, token: string | undefined, onNotice: OnNotice | undefined) {
+    this.#onNotice = onNotice;
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
     this.#lane = new Lane(timeoutMs);
     this.#headers = token === undefined ? {} : { 'Quorate-Token': token };
   }
 
-  /** Charges `cost` once if it fits. `name` and `cost` must be valid. Never rejects. */
-  async check(name: string, cost: bigint): Promise<Verdict> {
+  /** Whether a recent rejection of this customer still stands. Their own flood may be the cause of an outage. */
+  isRejected(name: string): boolean {
+    return performance.now() < (this.#rejected.get(name)?.until ?? 0);
+  }
+
+  /** Charges or holds `cost` once if it fits. `name` and `cost` must be valid. Never rejects. */
+  async check(name: string, cost: bigint, hold?: Reservation): Promise<Verdict> {
     if (this.#lane.calls >= MAX_CALLS) {
       const error = new QuorateError('too-many-calls', `${MAX_CALLS} checks are already pending`);
       return { type: performance.now() < this.#downUntil ? 'outage' : 'busy', error };
     }
-    const headers = { 'Quorate-Limit': `cost=${cost}&request=${randomId()}`, ...this.#headers };
+    const id = hold === undefined ? `request=${randomId()}` : `hold=${hold.id}`;
+    const headers = { 'Quorate-Limit': `cost=${cost}&${id}`, ...this.#headers };
     const request = { method: 'GET', path: `/gateway/${encodeURIComponent(name)}`, headers } as const;
     const start = performance.now();
     const deadline = start + this.#timeoutMs;
     this.#lane.calls += 1;
     try {
-      const verdict = await this.#lane.counters.run(name, () => this.#retry(name, request, deadline));
+      const verdict = await this.#lane.counters.run(name, () => this.#retry(name, request, deadline, hold));
       const now = performance.now();
-      if ('reply' in verdict) this.#downUntil = Math.min(this.#downUntil, now);
+      if ('reply' in verdict) this.#decided(name, verdict.type, verdict.reply, now);
       if (verdict.type !== 'busy') return verdict;
       // The outage may have ended too late for this check.
       const hasMetOutage = () => start < this.#downUntil;
@@ -60,8 +81,21 @@ export class Gateway {
     }
   }
 
+  #decided(name: string, type: 'admitted' | 'rejected', { json, headers }: Reply, now: number): void {
+    this.#downUntil = Math.min(this.#downUntil, now);
+    if (type === 'rejected') {
+      const waitMs = 1_000 * Number(headers.get('Retry-After') ?? Infinity);
+      const until = now + Math.min(Math.max(waitMs, REJECTED_MS.min), REJECTED_MS.max);
+      this.#rejected.set(name, { until, isTooFast: json.reason === 'rate-limited' });
+      return;
+    }
+    // A rate limit admits some requests of any flood.
+    if (this.#rejected.get(name)?.isTooFast === false) this.#rejected.delete(name);
+    announce(json, this.#onNotice);
+  }
+
   /** Returns `busy` for any failure that the nodes haven't confirmed. */
-  async #retry(name: string, request: Request, deadline: number): Promise<Verdict> {
+  async #retry(name: string, request: Request, deadline: number, hold?: Reservation): Promise<Verdict> {
     let failure: Reply | null = null;
     const failed = new Set<unknown>();
     let isShed = false;
@@ -72,11 +106,14 @@ export class Gateway {
       isSingleShot: true,
       lane: this.#lane,
     })) {
+      hold?.onSend();
       const reply = await this.#nodes.request(attempt, request);
       if (reply === NOT_SENT) continue;
       // Another server at the node's address may respond with 200 to anything.
       if (reply.status === 200 && reply.json.name === name) return { type: 'admitted', reply };
       if (reply.code === 'rate-limited') return { type: 'rejected', reply };
+      if (reply.isSent && overloadOf(reply.headers) === null && !NOT_TRIED.includes(reply.code))
+        hold?.onDoubt();
       if (reply.status === 200 || isFinal(reply.status)) return misconfigured(name, reply);
       if (!lacksPlan(failure)) failure = reply;
       if (reply.status >= 500) failed.add(attempt.node);
@@ -100,6 +137,8 @@ export class Gateway {
     return true;
   }
 }
+
+const NOT_TRIED = ['bad-request', 'not-allowed', PLAN_UNKNOWN];
 
 function lacksPlan(reply: Reply | null): boolean {
   return reply?.code === PLAN_UNKNOWN;

@@ -24,7 +24,7 @@ import { MAX_CALLS, MAX_HOLDS_IN_DOUBT } from './limits.ts';
 import { type Notices, noticesOf } from './notices.ts';
 import { Queues } from './queue.ts';
 import type { Reads } from './reads.ts';
-import { RecentSet } from './recent-set.ts';
+import { RecentSet } from './recent.ts';
 import { integerIn, isReplayed, type Reply } from './reply.ts';
 import { notCounted, type Schedule, type Target, unknown } from './write.ts';
 import type { Writes } from './writes.ts';

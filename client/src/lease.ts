@@ -1,9 +1,9 @@
 import { HoldEnded, QuorateError } from './errors.ts';
-import type { Hold, Holds } from './holds.ts';
+import type { HoldRef, Holds } from './holds.ts';
 import { EXTENSIONS_PER_TTL, HOLD_TTL_MS, LATENCIES_PER_TTL } from './limits.ts';
 import type { Schedule } from './write.ts';
 
-interface Timing {
+export interface Timing {
   /** When the first attempt left. A TTL that counts from then ends before it does in the cluster. */
   readonly sentAt: number;
   /** Includes the time in the client's queues. */
@@ -19,9 +19,14 @@ export async function timed<T>(write: (onSend: () => void) => Promise<T>): Promi
   return { result, sentAt: sentAt ?? start, latencyMs: performance.now() - start };
 }
 
+/** A hold that a job has placed. */
+export interface Placed extends HoldRef {
+  readonly amount: bigint;
+}
+
 /** Extends the hold of a job until it is stopped. Times are on the `performance.now()` clock. */
 export class Lease {
-  readonly hold: Hold;
+  readonly hold: Placed;
   readonly #holds: Holds;
   readonly #minTtlMs: number;
   #renewedAt: number;
@@ -34,7 +39,7 @@ export class Lease {
   #next: ReturnType<typeof setTimeout> | undefined;
   #expiry: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(holds: Holds, hold: Hold, ttlMs: number, { sentAt, latencyMs }: Timing) {
+  constructor(holds: Holds, hold: Placed, ttlMs: number, { sentAt, latencyMs }: Timing) {
     this.hold = hold;
     this.#holds = holds;
     this.#minTtlMs = ttlMs;
@@ -44,7 +49,7 @@ export class Lease {
     this.#extendAt(sentAt + this.#intervalMs);
   }
 
-  get expiresAt(): number {
+  get #expiresAt(): number {
     return this.#renewedAt + this.#ttlMs;
   }
 
@@ -58,7 +63,7 @@ export class Lease {
 
   /** For the next write to this hold. */
   get schedule(): Schedule {
-    return { dueAt: this.expiresAt - this.#intervalMs };
+    return { dueAt: this.#expiresAt - this.#intervalMs };
   }
 
   /** Sets what to abort once the hold may no longer be live. */
@@ -67,7 +72,7 @@ export class Lease {
     clearTimeout(this.#expiry);
     if (lost === null) return;
     const reason = 'the hold could not be extended, and may have expired';
-    this.#expiry = at(this.expiresAt, () => lost.abort(new QuorateError('no-response', reason)));
+    this.#expiry = at(this.#expiresAt, () => lost.abort(new QuorateError('no-response', reason)));
   }
 
   /** Cancels the next extension, even if it is queued. */
@@ -91,7 +96,7 @@ export class Lease {
       );
       this.#latencyMs = latencyMs;
       // An extension never shortens a hold.
-      this.#ttlMs = Math.max(ttlMs, this.expiresAt - sentAt);
+      this.#ttlMs = Math.max(ttlMs, this.#expiresAt - sentAt);
       this.#renewedAt = sentAt;
       this.watch(this.#lost);
     } catch (error) {

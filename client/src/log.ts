@@ -10,3 +10,8 @@ export function throttledLog(): (kind: string, line: string) => void {
     console.error(`quorate: ${line}`);
   };
 }
+
+/** Calls one of the application's callbacks, which must not delay or fail the client's own work. */
+export function notify<Args extends unknown[]>(callback: (...args: Args) => unknown, ...args: Args): void {
+  (async () => callback(...args))().catch(console.error);
+}

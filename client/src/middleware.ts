@@ -1,10 +1,16 @@
 /** Enforces a customer's plan on HTTP requests. `#decider` has all the rules, and each framework's form only delivers its decision. */
-import { checkOptions, type Integer, integerOf, invalid, pathOf, show } from './arguments.ts';
+import { type Allowance, allowanceOf } from './allowance.ts';
+import { checkFunctions, checkOptions, type Integer, integerOf, invalid, pathOf, show } from './arguments.ts';
 import { QuorateError } from './errors.ts';
 import type { Gateway, Verdict } from './gateway.ts';
-import { MAX_DIGITS } from './limits.ts';
-import { throttledLog } from './log.ts';
+import { serializable } from './json.ts';
+import { randomId } from './keys.ts';
+import { Lease, timed } from './lease.ts';
+import { HOLD_TTL_MS, JOB_RETENTION_MS, MAX_DIGITS } from './limits.ts';
+import { notify, throttledLog } from './log.ts';
+import type { Reply } from './reply.ts';
 import { hasBody } from './runtime.ts';
+import { Job, type JobContext, TOO_MANY_SETTLEMENTS } from './with-holds.ts';
 
 type Awaitable<T> = T | PromiseLike<T>;
 
@@ -14,10 +20,37 @@ export interface MiddlewareOptions<Args extends unknown[]> {
   readonly name: (...args: Args) => Awaitable<string | null | undefined>;
   /** The amount to charge, by default 1. A cost of 0 charges nothing, but is rejected if nothing remains. */
   readonly cost?: Integer | ((...args: Args) => Awaitable<Integer>) | undefined;
-  /** While the cluster is unavailable, `'open'` admits requests, and `'closed'` responds with 503. No other error fails open. */
+  /**
+   * `'upfront'`, the default, charges before the handler runs, whatever becomes of the request. `'on-success'` holds the cost
+   * while it runs, and charges only for a response with a status below 400. That takes a second write.
+   */
+  readonly charge?: 'upfront' | 'on-success' | undefined;
+  /**
+   * While the cluster is unavailable, `'closed'` responds with 503, and `'open'` admits requests, except those of a customer whom
+   * this client has just seen rejected. No other error fails open.
+   */
   readonly fail: 'open' | 'closed';
+  /** Returns true for a request that is neither checked nor charged. A CORS preflight never is. */
+  readonly skip?: ((...args: Args) => Awaitable<boolean>) | undefined;
+  /** Returns the response to a rejected request, to which the RateLimit headers are added, or undefined for the default 429. */
+  readonly onRejected?:
+    | ((rejection: Rejection, ...args: Args) => Awaitable<Response | undefined>)
+    | undefined;
   /** Called for each request that could not be checked. By default, the console gets one line per code every 10 seconds. */
   readonly onError?: ((error: QuorateError, ...args: Args) => unknown) | undefined;
+}
+
+/** Why a customer's request was turned away, and what is left of each limit. Nothing was charged. */
+export interface Rejection extends Allowance {
+  /**
+   * `quota-exceeded` means that `max` or a limit of a day or longer has too little left, including credits and overage.
+   * `rate-limited` is for a rate or a shorter limit. With `uncountable`, the node logs the cause, such as the token's `newCounters`.
+   */
+  readonly reason: keyof typeof DETAILS;
+  /** The name of the counter. */
+  readonly name: string;
+  /** Seconds until the request may fit; null if waiting won't help. */
+  readonly retryAfter: number | null;
 }
 
 // The client imports no framework, so these describe the parts that it uses.
@@ -27,54 +60,68 @@ export interface MiddlewareOptions<Args extends unknown[]> {
 type Untyped = any;
 
 interface HonoContext {
+  readonly req: { readonly raw: Request };
   readonly finalized: boolean;
   get res(): Response;
   set res(response: Response | undefined);
-  body(data: string, status: Rejection['status'], headers: Fields): Response;
+  newResponse(body: Response['body'], init: Response): Response;
+}
+
+interface NodeRequest {
+  readonly method?: string;
+  readonly headers: Readonly<Record<string, unknown>>;
 }
 
 interface NodeResponse {
   statusCode: number;
+  readonly headersSent: boolean;
+  readonly closed?: boolean;
+  /** With HTTP/2. */
+  readonly stream?: { readonly closed: boolean };
   getHeader(name: string): unknown;
-  setHeader(name: string, value: string): unknown;
-  end(body: string): unknown;
+  setHeader(name: string, value: string | string[]): unknown;
+  end(...args: unknown[]): unknown;
+  once(event: 'close', listener: () => void): unknown;
 }
 
-interface KoaContext {
+interface KoaContext extends NodeRequest {
   status: number;
   body: unknown;
   readonly res: NodeResponse;
 }
 
 interface FastifyReply {
+  readonly raw: NodeResponse;
   getHeader(name: string): unknown;
-  header(name: string, value: string): unknown;
+  header(name: string, value: string | string[]): unknown;
   code(status: number): unknown;
-  send(body: string): unknown;
+  send(body: unknown): unknown;
 }
 
 type Fields = Record<string, string>;
 
-interface Rejection {
-  readonly status: keyof typeof TITLES;
-  readonly body: string;
+interface Decision {
+  /** To be added to the response. */
+  readonly headers: Fields;
+  /** The response in place of the handler's, unless the request is admitted. */
+  readonly response?: Response;
+  /** Set if the cost is only held. It must be ended. */
+  readonly job?: Job | undefined;
 }
 
-interface Decision {
-  readonly headers: Fields;
-  /** Null if the request is admitted. */
-  readonly rejection: Rejection | null;
-}
+const UNCHARGED: Decision = { headers: {} };
 
 /**
- * Each method returns a middleware that charges a request before it is handled, and responds with 429 if the customer's plan
- * doesn't allow it. An error from `name` or `cost` goes to the framework. The methods throw if an option is invalid.
+ * Each method returns a middleware that charges each request, and responds with 429 if the customer's plan doesn't allow it. An
+ * error from `name`, `cost`, `skip` or `onRejected` goes to the framework. The methods throw if an option is invalid.
  */
 export class Middleware {
   readonly #gateway: Gateway;
+  readonly #jobs: JobContext;
 
-  constructor(gateway: Gateway) {
+  constructor(gateway: Gateway, jobs: JobContext) {
     this.#gateway = gateway;
+    this.#jobs = jobs;
   }
 
   /** Returns a function that wraps a handler of the Fetch API, as in Next.js, Bun and Deno. */
@@ -86,10 +133,15 @@ export class Middleware {
     const decide = this.#decider(options);
     return (handler) => {
       const limited = async (...args: Parameters<typeof handler>) => {
-        const { headers, rejection } = await decide(...(args as Untyped));
-        if (rejection !== null) return new Response(rejection.body, { status: rejection.status, headers });
-        const response = await handler(...args);
-        return response && withHeaders(response, headers);
+        const { headers, response, job } = await decide(args[0] as Request, args as Untyped);
+        if (response !== undefined) return withHeaders(response, headers);
+        // Bun's handlers return nothing after a WebSocket upgrade.
+        const result = await settled(
+          job,
+          () => handler(...args),
+          (one) => one?.status ?? 101,
+        );
+        return result && withHeaders(result, headers);
       };
       // Deno.serve passes no arguments to a function that declares none.
       return Object.defineProperty(limited, 'length', { value: 2 });
@@ -103,10 +155,12 @@ export class Middleware {
     const decide = this.#decider(options);
     return async (given, next) => {
       const context = given as HonoContext;
-      const { headers, rejection } = await decide(given);
-      if (rejection !== null) return context.body(rejection.body, rejection.status, headers);
+      const { headers, response: rejection, job } = await decide(context.req.raw, [given]);
+      // This keeps the headers that earlier middlewares have set.
+      if (rejection !== undefined)
+        return withHeaders(context.newResponse(rejection.body, rejection), headers);
       // Hono drops earlier headers if the handler returns a Response of its own.
-      await next();
+      await settled(job, next, () => (context.finalized ? context.res.status : 500));
       // Hono reports a handler that has returned nothing.
       if (!context.finalized) return undefined;
       const response = withHeaders(context.res, headers);
@@ -123,15 +177,18 @@ export class Middleware {
   ): (request: Req, response: Res, next: (error?: unknown) => void) => void {
     const decide = this.#decider(options);
     return (request, given, next) => {
-      const response = given as NodeResponse;
-      const deliver = ({ headers, rejection }: Decision) => {
-        append(response, headers);
-        if (rejection === null) return true;
-        response.statusCode = rejection.status;
-        response.end(rejection.body);
+      const outgoing = given as NodeResponse;
+      const deliver = async ({ headers, response, job }: Decision) => {
+        // `onRejected` or a timeout has responded already.
+        if (outgoing.headersSent) return void job?.end(false);
+        append(outgoing, headers);
+        if (response === undefined) return settleOnEnd(job, outgoing);
+        const body = await transfer(response, outgoing);
+        outgoing.statusCode = response.status;
+        outgoing.end(body);
         return false;
       };
-      proceed(decide(request, given).then(deliver), next);
+      proceed(decide(request as NodeRequest, [request, given]).then(deliver), next);
     };
   }
 
@@ -142,10 +199,10 @@ export class Middleware {
     const decide = this.#decider(options);
     return async (given, next) => {
       const context = given as KoaContext;
-      const { headers, rejection } = await decide(given);
+      const { headers, response, job } = await decide(context, [given]);
       append(context.res, headers);
-      if (rejection === null) await next();
-      else [context.status, context.body] = [rejection.status, rejection.body];
+      if (response === undefined) await settled(job, next, () => context.status);
+      else [context.status, context.body] = [response.status, await transfer(response, context.res)];
     };
   }
 
@@ -157,71 +214,156 @@ export class Middleware {
     // After an async hook, Fastify runs the handler unless the reply has already been sent, which an `onSend` hook can delay.
     return (request, given, done) => {
       const reply = given as FastifyReply;
-      const deliver = ({ headers, rejection }: Decision) => {
-        append({ getHeader: reply.getHeader.bind(reply), setHeader: reply.header.bind(reply) }, headers);
-        if (rejection === null) return true;
-        reply.code(rejection.status);
-        reply.send(rejection.body);
+      const fields = { getHeader: reply.getHeader.bind(reply), setHeader: reply.header.bind(reply) };
+      const deliver = async ({ headers, response, job }: Decision) => {
+        append(fields, headers);
+        if (response === undefined) return settleOnEnd(job, reply.raw);
+        const body = await transfer(response, fields);
+        reply.code(response.status);
+        reply.send(body);
         return false;
       };
-      proceed(decide(request as Req).then(deliver), done);
+      proceed(decide(request as NodeRequest, [request as Req]).then(deliver), done);
     };
   }
 
-  #decider<Args extends unknown[]>(options: MiddlewareOptions<Args>): (...args: Args) => Promise<Decision> {
-    checkOptions(options, ['name', 'cost', 'fail', 'onError']);
-    const { name, cost = 1, fail, onError = logErrors() } = options;
+  #decider<Args extends unknown[]>(
+    options: MiddlewareOptions<Args>,
+  ): (request: Request | NodeRequest, args: Args) => Promise<Decision> {
+    checkOptions(options, ['name', 'cost', 'charge', 'fail', 'skip', 'onRejected', 'onError']);
+    const { name, cost = 1, charge = 'upfront', fail, skip, onRejected, onError = logErrors() } = options;
     if (typeof name !== 'function')
       throw invalid(`name must be a function of the request; got ${show(name)}`);
-    if (typeof onError !== 'function') throw invalid(`onError must be a function; got ${show(onError)}`);
+    checkFunctions({ skip, onRejected, onError });
     if (typeof cost !== 'function') costOf(cost);
+    if (charge !== 'upfront' && charge !== 'on-success')
+      throw invalid(`charge must be 'upfront' or 'on-success'; got ${show(charge)}`);
     if (fail !== 'open' && fail !== 'closed')
       throw invalid(
         `fail must be 'open' or 'closed', to admit or reject requests in an outage; got ${show(fail)}`,
       );
 
-    const check = async (args: Args) =>
-      this.#check(await name(...args), typeof cost === 'function' ? await cost(...args) : cost);
-    return async (...args) => {
-      const verdict = await check(args).catch(rethrow);
-      // A slow or broken reporter must not delay or change the decision.
-      if ('error' in verdict) (async () => onError(verdict.error, ...args))().catch(console.error);
-      return decisionOf(verdict, fail);
+    const decide = async (request: Request | NodeRequest, args: Args): Promise<Decision> => {
+      if (isPreflight(request) || (skip !== undefined && (await skip(...args)))) return UNCHARGED;
+      const counter = (await name(...args)) as string;
+      const amount = typeof cost === 'function' ? await cost(...args) : cost;
+      const verdict = await this.#check(counter, amount, charge === 'on-success');
+      if ('error' in verdict) {
+        notify(onError, verdict.error, ...args);
+        const failsOpen = verdict.type === 'outage' && fail === 'open' && !this.#gateway.isRejected(counter);
+        return failsOpen ? UNCHARGED : failure(verdict.type);
+      }
+      const headers = forwardedFrom(verdict.reply);
+      if (verdict.type === 'admitted') return { headers, job: verdict.job };
+      const rejection = rejectionOf(counter, verdict.reply);
+      const own = await onRejected?.(rejection, ...args);
+      const { reason } = rejection;
+      return { headers, response: isResponse(own) ? own : problem(429, reason, DETAILS[reason]) };
     };
+    return (request, args) => decide(request, args).catch(rethrow);
   }
 
-  #check(name: string | null | undefined, cost: Integer): Awaitable<Verdict | Invalid> {
+  #check(name: string, given: Integer, holds: boolean): Awaitable<Checked> {
     try {
-      return this.#gateway.check(nameOf(name), costOf(cost));
+      checkName(name);
+      const cost = costOf(given);
+      return holds && cost > 0n ? this.#hold(name, cost) : this.#gateway.check(name, cost);
     } catch (error) {
       if (error instanceof QuorateError) return { type: 'invalid', error };
       throw error;
     }
   }
+
+  /** Starts a job as `withHold` does, but the cluster admits it by the same rules as an upfront charge. */
+  async #hold(name: string, amount: bigint): Promise<Checked> {
+    const { holds, settlements } = this.#jobs;
+    if (settlements.isFull)
+      return { type: 'busy', error: new QuorateError('too-many-calls', TOO_MANY_SETTLEMENTS) };
+    const hold = { name, id: randomId(), retention: JOB_RETENTION_MS, amount };
+    let isInDoubt = false;
+    const onDoubt = () => {
+      isInDoubt = true;
+    };
+    const { result, ...timing } = await timed((onSend) =>
+      this.#gateway.check(name, amount, { id: hold.id, onSend, onDoubt }),
+    );
+    if (result.type === 'admitted')
+      return { ...result, job: new Job(this.#jobs, [new Lease(holds, hold, HOLD_TTL_MS, timing)]) };
+    if (isInDoubt) settlements.release(hold, 'in doubt');
+    return result;
+  }
+}
+
+type Checked =
+  | (Verdict & { readonly job?: Job })
+  | { readonly type: 'invalid'; readonly error: QuorateError };
+
+/** A browser sends no body with one, so a request that has a body can't pass as a preflight. */
+function isPreflight({ method, headers }: Request | NodeRequest): boolean {
+  if (method !== 'OPTIONS') return false;
+  const get = (name: string) =>
+    (typeof headers.get === 'function' ? headers.get(name) : (headers as NodeRequest['headers'])[name]) ??
+    null;
+  const hasContent = Number(get('content-length')) > 0 || get('transfer-encoding') !== null;
+  return get('access-control-request-method') !== null && !hasContent;
+}
+
+/** The status of a network error is 0. */
+function isSuccess(status: number): boolean {
+  return status > 0 && status < 400;
+}
+
+/** Runs a handler, and ends `job` by the status of its response. Waiting for that keeps a serverless platform from dropping the commit. */
+async function settled<T>(
+  job: Job | undefined,
+  handle: () => Awaitable<T>,
+  statusOf: (result: T) => number,
+): Promise<T> {
+  if (job === undefined) return handle();
+  let hasSucceeded = false;
+  try {
+    const result = await handle();
+    hasSucceeded = isSuccess(statusOf(result));
+    return result;
+  } finally {
+    await job.end(hasSucceeded);
+  }
+}
+
+/**
+ * Ends `job` by the status with which the handler responds, even after the caller has hung up, when node:http emits no more events.
+ * Returns whether to run the handler.
+ */
+function settleOnEnd(job: Job | undefined, response: NodeResponse): boolean {
+  if (job === undefined) return true;
+  const settle = () => void job.end(isSuccess(response.statusCode));
+  const { end } = response;
+  response.end = (...args) => {
+    settle();
+    return end.apply(response, args);
+  };
+  // A handler may drop a request whose caller has gone.
+  const onClose = () => (response.headersSent ? settle() : job.stopExtending());
+  if ((response.stream ?? response).closed) onClose();
+  else response.once('close', onClose);
+  return true;
 }
 
 /** A framework may not take a thrown primitive for an error, and go on to the handler. */
 function rethrow(error: unknown): never {
   throw Object(error) === error
     ? error
-    : new Error(`the function for the name or the cost threw ${show(error)}`);
-}
-
-interface Invalid {
-  readonly type: 'invalid';
-  readonly error: QuorateError;
+    : new Error(`a function in the middleware's options threw ${show(error)}`);
 }
 
 /** What a template literal makes of a missing value or an object, as a whole part of a name, or a prefix alone. */
 const PLACEHOLDER = /(?:^|[:/=])(?:undefined|null|NaN|\[object \w+\])(?:$|[:/])|^[^:]*:$/;
 
-function nameOf(given: string | null | undefined): string {
-  const name = given as string;
+function checkName(name: string): void {
   pathOf(name);
   // All requests without a customer would otherwise be admitted as the same one.
   if (PLACEHOLDER.test(name))
     throw invalid(`the name ${show(name)} was built from a missing value or an object`);
-  return name;
 }
 
 function costOf(given: Integer): bigint {
@@ -243,41 +385,80 @@ const LISTS = ['RateLimit', 'RateLimit-Policy'];
 const FORWARDED = [...LISTS, 'Retry-After', 'X-Should-Retry'];
 const UNCHECKED = 'the rate limit cannot be checked';
 
-function decisionOf(verdict: Verdict | Invalid, fail: 'open' | 'closed'): Decision {
-  if ('reply' in verdict) {
-    const { headers: fields, json } = verdict.reply;
-    const headers: Fields = {};
-    for (const name of FORWARDED) {
-      const value = fields.get(name);
-      if (value !== null) headers[name] = value;
-    }
-    if (verdict.type === 'admitted') return { headers, rejection: null };
-    return problem(429, 'rate-limited', String(json.detail), headers);
+const DETAILS = {
+  'quota-exceeded': 'the quota is used up',
+  'rate-limited': 'rate limit exceeded',
+  blocked: 'this account is blocked',
+  'no-plan': 'no plan allows this request',
+  uncountable: 'this request cannot be counted',
+} as const;
+
+function forwardedFrom({ headers: fields }: Reply): Fields {
+  const headers: Fields = {};
+  for (const name of FORWARDED) {
+    const value = fields.get(name);
+    if (value !== null) headers[name] = value;
   }
-  if (verdict.type === 'invalid')
-    return problem(400, 'bad-request', 'the customer or the cost is missing or invalid');
-  if (verdict.type === 'misconfigured') return problem(500, 'limit-misconfigured', UNCHECKED);
-  if (verdict.type === 'outage' && fail === 'open') return { headers: {}, rejection: null };
-  return problem(503, 'limit-unavailable', `${UNCHECKED} right now`, { 'Retry-After': '1' });
+  return headers;
 }
 
-/** A response in the format of RFC 9457. It goes to the end user, so it never quotes an error. */
-function problem(status: Rejection['status'], code: string, detail: string, headers: Fields = {}): Decision {
+function rejectionOf(name: string, reply: Reply): Rejection {
+  const given = String(reply.json.reason);
+  const reason = Object.hasOwn(DETAILS, given) ? (given as Rejection['reason']) : 'rate-limited';
+  const seconds = reply.headers.get('Retry-After');
+  return serializable({
+    reason,
+    name,
+    retryAfter: seconds === null ? null : Number(seconds),
+    ...allowanceOf(reply, undefined),
+  });
+}
+
+/** `instanceof` would miss the classes with which frameworks replace the global one. */
+function isResponse(value: unknown): value is Response {
+  return typeof (value as Partial<Response> | undefined)?.arrayBuffer === 'function';
+}
+
+function failure(type: Exclude<Checked['type'], 'admitted' | 'rejected'>): Decision {
+  if (type === 'invalid')
+    return {
+      headers: {},
+      response: problem(400, 'bad-request', 'the customer or the cost is missing or invalid'),
+    };
+  if (type === 'misconfigured')
+    return { headers: {}, response: problem(500, 'limit-misconfigured', UNCHECKED) };
   return {
-    headers: { ...headers, 'Content-Type': 'application/problem+json' },
-    rejection: { status, body: JSON.stringify({ title: TITLES[status], status, code, detail }) },
+    headers: { 'Retry-After': '1' },
+    response: problem(503, 'limit-unavailable', `${UNCHECKED} right now`),
   };
 }
 
-function append(response: Pick<NodeResponse, 'getHeader' | 'setHeader'>, headers: Fields): void {
+/** A response in the format of RFC 9457. It goes to the end user, so it never quotes an error. */
+function problem(status: keyof typeof TITLES, code: string, detail: string): Response {
+  const body = JSON.stringify({ title: TITLES[status], status, code, detail });
+  return new Response(body, { status, headers: { 'Content-Type': 'application/problem+json' } });
+}
+
+type Outgoing = Pick<NodeResponse, 'getHeader' | 'setHeader'>;
+
+function append(response: Outgoing, headers: Fields): void {
   for (const [name, value] of Object.entries(headers)) {
     const earlier = LISTS.includes(name) ? response.getHeader(name) : undefined;
     response.setHeader(name, earlier === undefined ? value : `${earlier}, ${value}`);
   }
 }
 
+/** Copies the headers of a Fetch API response to one of node:http, and returns its body. */
+async function transfer(from: Response, to: Outgoing): Promise<unknown> {
+  for (const [name, value] of from.headers)
+    to.setHeader(name, name === 'set-cookie' ? from.headers.getSetCookie() : value);
+  // Koa would send any other array of bytes as JSON.
+  const { Buffer } = globalThis as unknown as { readonly Buffer: { from(bytes: ArrayBuffer): unknown } };
+  return Buffer.from(await from.arrayBuffer());
+}
+
 /** Continues a chain of callbacks if the request is admitted. */
-function proceed(isAdmitted: Promise<boolean>, next: (error?: Error) => void): void {
+function proceed(isAdmitted: Promise<boolean | undefined>, next: (error?: Error) => void): void {
   isAdmitted.then((admitted) => admitted && next(), next);
 }
 
@@ -286,7 +467,8 @@ function withHeaders(response: Response, headers: Fields): Response {
   // A WebSocket upgrade and a network error can't be copied.
   if (response.status < 200) return response;
   const appendTo = (target: Response) => {
-    for (const [name, value] of Object.entries(headers)) target.headers.append(name, value);
+    for (const [name, value] of Object.entries(headers))
+      if (LISTS.includes(name) || !target.headers.has(name)) target.headers.append(name, value);
     return target;
   };
   const { headers: own, status, statusText } = response;
@@ -310,7 +492,7 @@ function replaceAll(target: Headers, source: Headers): void {
 }
 
 /** An outage fails every request, and anyone can send invalid ones. */
-function logErrors(): (error: QuorateError) => void {
+function logErrors(): (error: QuorateError, ...args: unknown[]) => void {
   const log = throttledLog();
   return ({ code, message }) =>
     log(code, `a request was not checked against its limit (${code}): ${message}`);

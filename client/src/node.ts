@@ -336,7 +336,8 @@ export class Node implements Destination {
       attempt.earlierMs = lane?.latestMs ?? 0;
       const timeoutMs = Math.min(attempt.timeoutMs, deadline - now);
       const item = { attempt, request, timeoutMs, deadline, sender, resolve };
-      const own = request.path.length + (request.body?.length ?? 0) + (request.key?.length ?? 0);
+      const own =
+        request.path.length + (request.body?.length ?? 0) + ((request.key ?? request.sequence)?.length ?? 0);
       // An oversized request could get a whole batch rejected.
       if (own > MAX_BATCHED_LENGTH) {
         this.#start([item], this.#singles);

@@ -1,4 +1,5 @@
 /** What a successful write reports about the counter's plan. */
+import { notify } from './log.ts';
 import type { Reply } from './reply.ts';
 
 export interface Threshold {
@@ -16,6 +17,26 @@ export interface Notices {
   readonly thresholds: readonly Threshold[];
   /** Whether this write took the allowance plus the credits below the plan's `lowBalance`. */
   readonly lowBalance: boolean;
+}
+
+/** One reason to tell a customer about their usage. */
+export type Notice = { readonly name: string } & (
+  | ({ readonly type: 'threshold' } & Threshold)
+  | { readonly type: 'low-balance' }
+);
+
+export type OnNotice = (notice: Notice) => unknown;
+
+/** Passes the notices in a successful response to `onNotice`. */
+export function announce(json: Reply['json'], onNotice: OnNotice | undefined): void {
+  if (onNotice === undefined) return;
+  for (const counter of (Array.isArray(json.counters) ? json.counters : [json]) as Reply['json'][]) {
+    const { thresholds, lowBalance } = noticesOf(counter);
+    const name = String(counter.name);
+    for (const { policy, percent } of thresholds)
+      notify(onNotice, { type: 'threshold', name, policy, percent });
+    if (lowBalance) notify(onNotice, { type: 'low-balance', name });
+  }
 }
 
 export function noticesOf({ plan, overLimit, thresholds, lowBalance }: Reply['json']): Notices {

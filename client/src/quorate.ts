@@ -7,6 +7,7 @@ import {
   type Bounds,
   bodyOf,
   type Charge,
+  checkFunctions,
   checkOptions,
   type DeleteOptions,
   durationOf,
@@ -53,8 +54,7 @@ import { randomId } from './keys.ts';
 import { MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
 import { Middleware } from './middleware.ts';
 import { Nodes } from './nodes.ts';
-import { type Notices, noticesOf, noticesOfShare } from './notices.ts';
-import { Orphans } from './orphans.ts';
+import { type Notices, noticesOf, noticesOfShare, type OnNotice } from './notices.ts';
 import {
   type Override,
   overrideBody,
@@ -74,12 +74,13 @@ import {
 } from './reads.ts';
 import { integerIn, isMissing, isReplayed, type Reply, ttlOf } from './reply.ts';
 import { NEEDS_KEYS } from './runtime.ts';
+import { type OnCommitFailed, Settlements } from './settlements.ts';
 import { type Usage, type UsageReportOptions, type UsageRow, usageOf, usageReport } from './usage.ts';
 import { STOCK, type State, VALUE, Watches } from './watch.ts';
-import type { JobContext } from './with-holds.ts';
 import {
   checkReportTo,
-  type WithHoldOptions,
+  type JobContext,
+  placementOptions,
   type WithHoldsOptions,
   type Work,
   withHolds,
@@ -116,19 +117,14 @@ export {
 } from './errors.ts';
 export type { CommitOptions, Hold, HoldOptions, HoldRef, ResizeOptions } from './holds.ts';
 export { jsonReplacer } from './json.ts';
-export type { Middleware, MiddlewareOptions } from './middleware.ts';
-export type { Notices, Threshold } from './notices.ts';
+export type { Middleware, MiddlewareOptions, Rejection } from './middleware.ts';
+export type { Notice, Notices, Threshold } from './notices.ts';
 export type { LiveOverride, Override, Phase, Plan, PlanBounds, Sizes, Subscription } from './plans.ts';
 export type { Counter, Entry, LimitQuota, ListOptions, LiveHold, Quota, Stock } from './reads.ts';
+export type { FailedCommit } from './settlements.ts';
 export type { Period, Usage, UsageReportOptions, UsageRow } from './usage.ts';
 export type { State } from './watch.ts';
-export {
-  CommitFailed,
-  type Holding,
-  type WithHoldOptions,
-  type WithHoldsOptions,
-  type Work,
-} from './with-holds.ts';
+export type { Holding, WithHoldsOptions, Work } from './with-holds.ts';
 
 export interface Replayable {
   /**
@@ -163,6 +159,13 @@ export interface QuorateOptions {
   readonly attemptTimeout?: number | undefined;
   /** Sends all requests. By default, the client uses node:http on Node.js, and the global `fetch` elsewhere. */
   readonly fetch?: typeof fetch | undefined;
+  /** Called when any of this client's calls, holds or middlewares takes a counter across a percentage of `warn`, or below `lowBalance`. */
+  readonly onNotice?: OnNotice | undefined;
+  /**
+   * Called for each commit of finished work that the client gives up: after an hour of retries, when `flush` is aborted, or
+   * because the hold was voided. By default, the console gets a line.
+   */
+  readonly onCommitFailed?: OnCommitFailed | undefined;
 }
 
 export class Quorate {
@@ -177,8 +180,25 @@ export class Quorate {
   readonly #jobs: JobContext;
 
   constructor(options: QuorateOptions) {
-    checkOptions(options, ['nodes', 'token', 'timeout', 'attemptTimeout', 'fetch']);
-    const { nodes, token, timeout = TIMEOUT_MS, attemptTimeout, fetch: given } = options;
+    checkOptions(options, [
+      'nodes',
+      'token',
+      'timeout',
+      'attemptTimeout',
+      'fetch',
+      'onNotice',
+      'onCommitFailed',
+    ]);
+    const {
+      nodes,
+      token,
+      timeout = TIMEOUT_MS,
+      attemptTimeout,
+      fetch: given,
+      onNotice,
+      onCommitFailed,
+    } = options;
+    checkFunctions({ onNotice, onCommitFailed });
     if (!Array.isArray(nodes) || nodes.length === 0)
       throw new QuorateError(
         'invalid-argument',
@@ -194,16 +214,13 @@ export class Quorate {
     const attemptMs =
       attemptTimeout === undefined ? undefined : timeOf('attemptTimeout', attemptTimeout, 1, MAX_TIMEOUT_MS);
     this.#nodes = new Nodes(nodes, attemptMs, given, token);
-    this.#writes = new Writes(this.#nodes, this.#timeoutMs);
+    this.#writes = new Writes(this.#nodes, this.#timeoutMs, onNotice);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);
     this.#watches = new Watches(this.#nodes, this.#timeoutMs);
     this.#holds = new Holds(this.#writes, this.#reads);
-    this.#jobs = {
-      holds: this.#holds,
-      writes: this.#writes,
-      orphans: new Orphans(this.#holds, this.#writes, timeout),
-    };
-    this.middleware = new Middleware(new Gateway(this.#nodes, this.#timeoutMs, token));
+    const settlements = new Settlements(this.#holds, this.#writes, timeout, onCommitFailed);
+    this.#jobs = { holds: this.#holds, settlements };
+    this.middleware = new Middleware(new Gateway(this.#nodes, this.#timeoutMs, token, onNotice), this.#jobs);
   }
 
   /**
@@ -434,21 +451,20 @@ export class Quorate {
 
   /**
    * Holds `amount`, runs `work` while extending the hold, and returns its result. It then commits the amount that `work`
-   * has reported, or else all of it. If `work` throws, it commits the last report, or voids the hold if there was none,
-   * and rethrows.
+   * has reported, even beyond the bounds, or else all of it. If `work` throws, it commits the last report, or voids the hold
+   * if there was none, and rethrows. A commit that times out is retried in the background: see `flush` and `onCommitFailed`.
    *
-   * Throws like `hold` if `work` was not run, and `CommitFailed` if it was run but the commit failed. After `Unknown`,
-   * retry with the same options, and not with the error's `key`.
+   * Throws like `hold` if `work` was not run. After `Unknown`, retry with the same options, and not with the error's `key`.
    */
   async withHold<T, S extends string = string>(
     name: string,
     amount: Integer,
-    options: Bounds<S> & WithHoldOptions<S>,
+    options: Bounds<S> & HoldOptions<S>,
     work: Work<T>,
   ): Promise<T> {
-    checkOptions(options, [...BOUNDS, ...WITH_HOLD_OPTIONS]);
-    const { force: _force, ...placement } = options;
-    return withHolds(this.#jobs, this.#holds.placement(name, amount, placement), options, work);
+    checkOptions(options, [...BOUNDS, ...HOLD_OPTIONS]);
+    const own = placementOptions(options);
+    return withHolds(this.#jobs, this.#holds.placement(name, amount, own), own, work);
   }
 
   /**
@@ -460,10 +476,18 @@ export class Quorate {
     options: WithHoldsOptions<S>,
     work: Work<T>,
   ): Promise<T> {
-    checkOptions(options, [...WITH_HOLD_OPTIONS, 'reportTo']);
-    const { force: _force, reportTo, ...placement } = options;
+    checkOptions(options, [...HOLD_OPTIONS, 'reportTo']);
+    const { reportTo, ...own } = placementOptions(options);
     checkReportTo(counters, reportTo);
-    return withHolds(this.#jobs, this.#holds.placementOfAll(counters, placement), options, work);
+    return withHolds(this.#jobs, this.#holds.placementOfAll(counters, own), { ...own, reportTo }, work);
+  }
+
+  /**
+   * Waits until the holds of all jobs and requests that have ended so far are committed or voided, which takes up to an hour in
+   * an outage. If `signal` aborts first, it gives them up, passes each commit to `onCommitFailed`, and returns. The client stays usable.
+   */
+  async flush(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    await this.#jobs.settlements.flush(signalOf(options));
   }
 
   /**
@@ -620,7 +644,6 @@ brand(Quorate, 'Quorate');
 
 const ADD_OPTIONS = [...BOUNDS, 'saturate', ...KEY_OPTIONS];
 const LIST_OPTIONS = ['prefix', 'after', 'limit'];
-const WITH_HOLD_OPTIONS = [...HOLD_OPTIONS, 'force'];
 
 function addedOf(
   reply: Reply,

@@ -1,28 +1,47 @@
-/** A set of keys, such as a counter's name with a hold's ID. It remembers at least the `capacity` latest, and at most twice as many. */
-export class RecentSet<Key extends readonly string[]> {
-  /** Dropping a whole generation is much cheaper than finding the oldest key of a Set again and again. */
-  #recent = new Set<string>();
-  #older = new Set<string>();
+/** A map that remembers at least the `capacity` latest keys, and at most twice as many. */
+export class RecentMap<Value> {
+  /** Dropping a whole generation is much cheaper than finding the oldest key of a Map again and again. */
+  #recent = new Map<string, Value>();
+  #older = new Map<string, Value>();
   readonly #capacity: number;
 
   constructor(capacity: number) {
     this.#capacity = capacity;
   }
 
+  get(key: string): Value | undefined {
+    return this.#recent.get(key) ?? this.#older.get(key);
+  }
+
+  set(key: string, value: Value): void {
+    if (this.#recent.set(key, value).size <= this.#capacity) return;
+    [this.#older, this.#recent] = [this.#recent, new Map()];
+  }
+
+  delete(key: string): void {
+    this.#recent.delete(key);
+    this.#older.delete(key);
+  }
+}
+
+/** Like `RecentMap`, for a set of keys such as a counter's name with a hold's ID. */
+export class RecentSet<Key extends readonly string[]> {
+  readonly #keys: RecentMap<true>;
+
+  constructor(capacity: number) {
+    this.#keys = new RecentMap(capacity);
+  }
+
   has(...key: Key): boolean {
-    const text = textOf(key);
-    return this.#recent.has(text) || this.#older.has(text);
+    return this.#keys.get(textOf(key)) === true;
   }
 
   add(...key: Key): void {
-    if (this.#recent.add(textOf(key)).size <= this.#capacity) return;
-    [this.#older, this.#recent] = [this.#recent, new Set()];
+    this.#keys.set(textOf(key), true);
   }
 
   delete(...key: Key): void {
-    const text = textOf(key);
-    this.#recent.delete(text);
-    this.#older.delete(text);
+    this.#keys.delete(textOf(key));
   }
 }
 

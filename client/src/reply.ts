@@ -10,6 +10,8 @@ export interface Request {
   readonly body?: string | undefined;
   /** The idempotency key, without the encoding that it needs in a header. */
   readonly key?: string | undefined;
+  /** `UUIDv7/NUMBER`, for a write without a key of the caller. */
+  readonly sequence?: string | undefined;
 }
 
 /** In a batch, names are case-sensitive, so spell them as the reference does. */

@@ -18,13 +18,10 @@ export function builtInModule<T>(name: string): T | null {
   return IS_NODE ? ((process?.getBuiltinModule?.(name) as T | undefined) ?? null) : null;
 }
 
-/** Doesn't keep the process from exiting. */
-export function sleepInBackground(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, milliseconds) as number | { unref?(): void };
-    if (typeof timer === 'number') Deno?.unrefTimer?.(timer);
-    else timer.unref?.();
-  });
+/** Lets the process exit before this timer fires. */
+export function unref(timer: number | { unref?(): void }): void {
+  if (typeof timer === 'number') Deno?.unrefTimer?.(timer);
+  else timer.unref?.();
 }
 
 /** A browser resends a request if a reused connection breaks, and a page can't turn that off. Only a key makes it harmless. */

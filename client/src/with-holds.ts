@@ -1,21 +1,15 @@
 /** Runs a function under holds: places them, keeps them live while it runs, and then commits or voids them. */
-import { bodyOf, type Charge, type Integer, invalid, isBuiltIn, isExactInteger, show } from './arguments.ts';
-import { brand } from './brand.ts';
+import { bodyOf, type Charge, type Integer, invalid, isExactInteger, show } from './arguments.ts';
 import type { Duration } from './durations.ts';
-import { NotCounted, QuorateError, Unknown } from './errors.ts';
-import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds, Placement } from './holds.ts';
-import { serializable } from './json.ts';
+import { HoldEnded, NotCounted, QuorateError, Unknown } from './errors.ts';
+import type { Hold, HoldOptions, Holds, Placement } from './holds.ts';
 import { randomId } from './keys.ts';
-import { Lease, timed } from './lease.ts';
-import { COMMIT_RETRY_MS, HOLD_TTL_MS, MAX_DIGITS } from './limits.ts';
+import { Lease, type Placed, timed } from './lease.ts';
+import { HOLD_TTL_MS, JOB_RETENTION_MS, MAX_DIGITS, MAX_SETTLEMENTS } from './limits.ts';
 import { throttledLog } from './log.ts';
-import { sleep } from './nodes.ts';
-import type { Orphans } from './orphans.ts';
-import type { Writes } from './writes.ts';
+import type { Settlements } from './settlements.ts';
 
-export type WithHoldOptions<S extends string = string> = HoldOptions<S> & CommitOptions;
-
-export interface WithHoldsOptions<S extends string = string> extends WithHoldOptions<S> {
+export interface WithHoldsOptions<S extends string = string> extends HoldOptions<S> {
   /**
    * The counters that `report(amount)` applies to if it is given no name. Defaults to all of them, and is required if their
    * amounts differ, because they may then count different things, such as tokens and calls.
@@ -39,36 +33,6 @@ export interface Holding {
 
 export type Work<T> = (holding: Holding) => T | Promise<T>;
 
-/** The function has run, but its amounts are not known to be counted. `cause` is the error of the first failed commit. */
-export class CommitFailed extends QuorateError {
-  override name = 'CommitFailed';
-  /** What the function returned; undefined if it threw. */
-  readonly result: unknown;
-  /** What the function threw; undefined if it returned. */
-  readonly thrown: unknown;
-  /** The holds that remain, each with the amount to commit. Commit or void them, or they expire without counting. */
-  readonly pending: readonly (HoldRef & { readonly amount: bigint })[];
-
-  constructor(cause: unknown, result: unknown, pending: CommitFailed['pending'], thrown?: unknown) {
-    const names = pending.map(({ name }) => show(name)).join(', ');
-    super(
-      'commit-failed',
-      `the function has run, but the commit to ${names} failed: ${(cause as Error).message}`,
-    );
-    this.cause = cause;
-    this.result = result;
-    this.thrown = thrown;
-    this.pending = pending.map(serializable);
-  }
-
-  /** The errors of HTTP libraries often have cycles, which `JSON.stringify` rejects. */
-  override toJSON(): Record<string, unknown> {
-    const { thrown } = this;
-    return { ...super.toJSON(), thrown: isBuiltIn(thrown, 'Error') ? String(thrown) : undefined };
-  }
-}
-brand(CommitFailed, 'CommitFailed');
-
 /** Whether a report is ambiguous must be known up front, because by the time it is made, the work is done. */
 export function checkReportTo(counters: readonly Charge[], reportTo: readonly string[] | undefined): void {
   // Invalid counters get their own error.
@@ -85,77 +49,114 @@ export function checkReportTo(counters: readonly Charge[], reportTo: readonly st
     throw invalid('the counters in reportTo must have amounts with the same sign');
 }
 
-/** What a job that has ended owes on one of its holds. */
-interface Settlement {
-  readonly lease: Lease;
-  readonly amount: bigint;
-}
-
 /** What the jobs of one client share. */
 export interface JobContext {
   readonly holds: Holds;
-  readonly writes: Writes;
-  readonly orphans: Orphans;
+  readonly settlements: Settlements;
 }
+
+/** Work that runs under holds. */
+export class Job {
+  readonly holding: Holding;
+  readonly #settlements: Settlements;
+  readonly #leases: readonly Lease[];
+  readonly #options: WithHoldsOptions;
+  readonly #reports = new Map<string, bigint>();
+  /** Set once the job has ended, with the amounts to commit. */
+  #settled: readonly Placed[] | undefined;
+
+  constructor({ settlements }: JobContext, leases: readonly Lease[], options: WithHoldsOptions = {}) {
+    this.#settlements = settlements;
+    this.#leases = leases;
+    this.#options = options;
+    const lost = new AbortController();
+    for (const lease of leases) lease.watch(lost);
+    const report: Holding['report'] = (amount, name) => this.#report(amount, name);
+    this.holding = { id: leases[0]?.hold.id ?? '', signal: lost.signal, report };
+  }
+
+  #report(amount: Integer, name: string | undefined): void {
+    const placed = this.#leases.map(({ hold }) => hold);
+    const names = name === undefined ? (this.#options.reportTo ?? placed.map((hold) => hold.name)) : [name];
+    if (this.#settled !== undefined) return void logIfLost(amount, names, this.#settled);
+    const mistake = names.map((one) => mistakeIn(amount, one, placed)).find((one) => one !== null);
+    if (mistake === undefined) {
+      for (const one of names) this.#reports.set(one, BigInt(amount));
+      return;
+    }
+    // Otherwise the error would void the holds, and the work would be free.
+    for (const hold of placed) if (!this.#reports.has(hold.name)) this.#reports.set(hold.name, hold.amount);
+    // It is not `NotCounted`, because the holds are committed.
+    throw new QuorateError('invalid-argument', mistake);
+  }
+
+  /** Lets the holds expire, for a job that may never end. If it does, it is still billed. */
+  stopExtending(): void {
+    for (const lease of this.#leases) {
+      lease.watch(null);
+      lease.stop();
+    }
+  }
+
+  /** Commits the reports, and for a hold without one, all or nothing. Only the first call has an effect. Never rejects. */
+  async end(hasSucceeded: boolean): Promise<void> {
+    if (this.#settled !== undefined) return;
+    this.stopExtending();
+    this.#settled = this.#leases.map(({ hold: { name, id, retention, amount } }) => ({
+      name,
+      id,
+      retention,
+      amount: this.#reports.get(name) ?? (hasSucceeded ? amount : 0n),
+    }));
+    const attempts = this.#settled.map((hold, at) => {
+      // Another call with the caller's ID may be running under the hold by the time of a retry, and a void would make it free.
+      const retries = hold.amount !== 0n || this.#options.id === undefined;
+      return this.#settlements.settle(hold, hold.amount, (this.#leases[at] as Lease).schedule, retries);
+    });
+    await Promise.all(attempts);
+  }
+}
+
+/** The options for placing a job's holds. */
+export function placementOptions<Options extends HoldOptions>(options: Options): Options {
+  return options.id === undefined && options.retention === undefined
+    ? { ...options, retention: JOB_RETENTION_MS }
+    : options;
+}
+
+export const TOO_MANY_SETTLEMENTS = `the commits and voids of ${MAX_SETTLEMENTS} earlier jobs are still being retried`;
 
 export async function withHolds<T>(
   context: JobContext,
   placement: Placement<Hold | Hold[]>,
-  options: WithHoldsOptions,
+  { id, ttl, retention, reportTo }: WithHoldsOptions,
   work: Work<T>,
 ): Promise<T> {
   if (typeof work !== 'function') throw invalid(`the last argument must be a function; got ${show(work)}`);
-  const { holds, writes, orphans } = context;
-  const { id, force = false } = options;
-  const reportTo = options.reportTo?.slice();
-  const leases = await acquire(context, placement, options);
-  const placed = leases.map(({ hold }) => hold);
-  const holdId = placed[0]?.id ?? '';
-  const reports = new Map<string, bigint>();
-  let settled: readonly Settlement[] | undefined;
-  const report: Holding['report'] = (amount, name) => {
-    const names = name === undefined ? (reportTo ?? placed.map((hold) => hold.name)) : [name];
-    if (settled !== undefined) return logIfLost(amount, names, refsOf(settled));
-    const mistake = names.map((one) => mistakeIn(amount, one, placed)).find((one) => one !== null);
-    if (mistake === undefined) {
-      for (const one of names) reports.set(one, BigInt(amount));
-      return;
-    }
-    // Otherwise the error would void the holds, and the work would be free.
-    for (const hold of placed) if (!reports.has(hold.name)) reports.set(hold.name, hold.amount);
-    // It is not `NotCounted`, because the holds are committed.
-    throw new QuorateError('invalid-argument', mistake);
-  };
-  const lost = new AbortController();
-  for (const lease of leases) lease.watch(lost);
-  let ending: { readonly result?: T; readonly thrown?: unknown };
+  const options = { id, ttl, retention, reportTo: reportTo?.slice() };
+  const job = new Job(context, await acquire(context, placement, options), options);
+  let hasSucceeded = false;
   try {
-    ending = { result: await work({ id: holdId, signal: lost.signal, report }) };
-  } catch (thrown) {
-    ending = { thrown };
+    const result = await work(job.holding);
+    hasSucceeded = true;
+    return result;
+  } finally {
+    await job.end(hasSucceeded);
   }
-  for (const lease of leases) lease.watch(null);
-  settled = leases.map((lease) => ({
-    lease,
-    amount: reports.get(lease.hold.name) ?? ('thrown' in ending ? 0n : lease.hold.amount),
-  }));
-  const unused = settled.filter(({ amount }) => amount === 0n);
-  const used = settled.filter(({ amount }) => amount !== 0n);
-  const [failure] = await Promise.all([
-    commitAll(holds, writes, used, force),
-    voidAll(holds, unused, id === undefined ? orphans : null),
-  ]);
-  if (failure !== null) throw new CommitFailed(failure.cause, ending.result, failure.pending, ending.thrown);
-  if ('thrown' in ending) throw ending.thrown;
-  return ending.result as T;
 }
 
 async function acquire(
-  { holds, orphans }: JobContext,
+  { holds, settlements }: JobContext,
   { names, send }: Placement<Hold | Hold[]>,
   { id, ttl = HOLD_TTL_MS, retention }: WithHoldsOptions,
 ): Promise<Lease[]> {
-  if (names.some((name) => orphans.has(name))) await orphans.makeRoom(names);
+  if (names.some((name) => settlements.has(name))) await settlements.makeRoom(names);
+  if (settlements.isFull) {
+    const error = new NotCounted('too-many-calls', TOO_MANY_SETTLEMENTS);
+    throw id === undefined
+      ? error
+      : new Unknown(`an earlier call may have placed the hold: ${error.message}`, id, error);
+  }
   let placedId: string | undefined;
   try {
     const { result, ...timing } = await timed(send);
@@ -166,9 +167,12 @@ async function acquire(
     if (id !== undefined || leases[0]?.needsExtension) await renew(leases, placedId);
     return leases;
   } catch (error) {
+    if (id !== undefined && error instanceof HoldEnded && error.status !== 'committed')
+      throw new HoldEnded(`${error.message}. Give each attempt of a job its own id, or none`, error.status);
     const orphanId = error instanceof Unknown ? error.key : placedId;
     if (id !== undefined || !orphanId) throw error;
-    for (const name of names) orphans.add({ name, id: orphanId, retention }, placedId ? 'placed' : 'inDoubt');
+    for (const name of names)
+      settlements.release({ name, id: orphanId, retention }, placedId ? 'placed' : 'in doubt');
     if (!(error instanceof Unknown)) throw error;
     // A retry with the orphan's ID would lose its hold to the void.
     throw new Unknown(error.message, randomId(), error.cause as QuorateError | undefined);
@@ -178,7 +182,7 @@ async function acquire(
 const log = throttledLog();
 
 /** An exception would crash an application whose stream calls back once more after it was canceled. */
-function logIfLost(amount: Integer, names: readonly string[], settled: CommitFailed['pending']): void {
+function logIfLost(amount: Integer, names: readonly string[], settled: readonly Placed[]): void {
   const hold = settled.find((one) => names.includes(one.name) && `${one.amount}` !== `${amount}`);
   if (hold === undefined) return;
   log(
@@ -189,7 +193,7 @@ function logIfLost(amount: Integer, names: readonly string[], settled: CommitFai
 }
 
 /** Why no node would commit this amount to the hold on `name`, or null if one would. */
-function mistakeIn(amount: Integer, name: string, placed: readonly Hold[]): string | null {
+function mistakeIn(amount: Integer, name: string, placed: readonly Placed[]): string | null {
   const hold = placed.find((one) => one.name === name);
   if (hold === undefined) return `there is no hold on ${show(name)}`;
   if (!isExactInteger(amount) || `${amount}`.replace('-', '').length > MAX_DIGITS)
@@ -207,82 +211,6 @@ async function renew(leases: readonly Lease[], id: string): Promise<void> {
     if (!(error instanceof NotCounted)) throw error;
     throw new Unknown(`the hold was placed, but could not be extended: ${error.message}`, id, error);
   }
-}
-
-/** Never rejects, because a hold that isn't voided expires. */
-async function voidAll(holds: Holds, all: readonly Settlement[], orphans: Orphans | null): Promise<void> {
-  for (const { lease } of all) lease.stop();
-  const voids = all.map(({ lease: { hold, schedule } }) =>
-    holds
-      .void(hold, schedule)
-      .catch((error: unknown) => error instanceof Unknown && orphans?.add(hold, 'placed')),
-  );
-  await Promise.all(voids);
-}
-
-async function confirmLive(lease: Lease): Promise<void> {
-  try {
-    await lease.extend();
-  } catch (error) {
-    // Only a live hold gets this error, and committing it is the remedy.
-    if (!(error instanceof NotCounted && error.code === 'hold-too-long')) throw error;
-  }
-}
-
-/**
- * Retries a write that times out while the cluster is up. Many clients' jobs can end at once, and the random pauses spread
- * their commits out until the counter keeps up.
- */
-async function retryWhileUp<T>(
-  writes: Writes,
-  start: number,
-  leases: readonly Lease[],
-  write: () => Promise<T>,
-): Promise<T> {
-  for (;;) {
-    try {
-      return await write();
-    } catch (error) {
-      const elapsed = performance.now() - start;
-      const hasTimedOut = error instanceof Unknown && error.cause === undefined;
-      if (!hasTimedOut || elapsed >= COMMIT_RETRY_MS || !(await writes.isClusterUp())) throw error;
-      // The commit of an expired hold may no longer fit.
-      const spare = leases.map(({ expiresAt }) => (expiresAt - performance.now()) / 2).filter((ms) => ms > 0);
-      await sleep(Math.random() * Math.min(elapsed, COMMIT_RETRY_MS - elapsed, ...spare));
-    }
-  }
-}
-
-async function commitAll(holds: Holds, writes: Writes, all: readonly Settlement[], force: boolean) {
-  const start = performance.now();
-  const leases = all.map(({ lease }) => lease);
-  try {
-    // A hold that has expired may no longer fit. Find that out before any of the others is committed.
-    if (all.length > 1 && !force)
-      await retryWhileUp(writes, start, leases, () => Promise.all(leases.map(confirmLive)));
-  } catch (cause) {
-    return { cause, pending: refsOf(all) };
-  } finally {
-    // A hold on a quiet counter may have had a long wait for one on a busy counter.
-    for (const lease of leases) lease.stop();
-  }
-  const results = await Promise.allSettled(
-    all.map(({ lease, amount }) =>
-      retryWhileUp(writes, start, [lease], () => holds.commit(lease.hold, amount, { force }, lease.schedule)),
-    ),
-  );
-  const failed = results.find((result) => result.status === 'rejected');
-  if (failed === undefined) return null;
-  return { cause: failed.reason, pending: refsOf(all.filter((_, at) => results[at]?.status === 'rejected')) };
-}
-
-function refsOf(all: readonly Settlement[]): CommitFailed['pending'] {
-  return all.map(({ lease: { hold }, amount }) => ({
-    name: hold.name,
-    id: hold.id,
-    retention: hold.retention,
-    amount,
-  }));
 }
 
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };

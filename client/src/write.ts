@@ -3,7 +3,7 @@ import { NotCounted, QuorateError, Unknown } from './errors.ts';
 import { PLAN_UNKNOWN, type Reply, type Request } from './reply.ts';
 
 /** A write request without its body. */
-export interface Target extends Omit<Request, 'body' | 'key'> {
+export interface Target extends Omit<Request, 'body' | 'key' | 'sequence'> {
   /** The counter, which determines the node to try first. */
   readonly name: string;
   /**

@@ -18,8 +18,9 @@ import { Lane } from './lane.ts';
 import { ALL_OR_NOTHING_STEPS, MAX_CALLS, MAX_DIGITS, MAX_GOVERNED, MAX_HOLDS_IN_DOUBT } from './limits.ts';
 import { NOT_SENT, type Node } from './node.ts';
 import type { Nodes } from './nodes.ts';
+import { announce, type OnNotice } from './notices.ts';
 import { Queues } from './queue.ts';
-import { RecentSet } from './recent-set.ts';
+import { RecentSet } from './recent.ts';
 import {
   isFinal,
   isReplayed,
@@ -38,6 +39,7 @@ const SPLIT = new Error('the sum was split');
 export class Writes {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
+  readonly #onNotice: OnNotice | undefined;
   readonly #keys = new Keys();
   /** Sums that have not been sent yet, by target. */
   readonly #open = new Map<string, Write>();
@@ -54,7 +56,8 @@ export class Writes {
   /** The counters that responses to adds have shown to have none. Most other responses never name a plan. */
   readonly #plain = new RecentSet<[name: string]>(MAX_GOVERNED);
 
-  constructor(nodes: Nodes, timeoutMs: number) {
+  constructor(nodes: Nodes, timeoutMs: number, onNotice?: OnNotice) {
+    this.#onNotice = onNotice;
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
     this.#ordinary = new Lane(timeoutMs);
@@ -286,7 +289,10 @@ export class Writes {
     // Some of the amounts may fit, even though their sum doesn't.
     if (result instanceof OutOfBounds && write.isCombined) write.failed(SPLIT);
     else if (result === null || result instanceof Error) write.failed(result ?? write.failure(write.reason));
-    else write.succeeded(result);
+    else {
+      write.succeeded(result);
+      announce(result.json, this.#onNotice);
+    }
   }
 
   #nextKey(name: string, previous: Key | null): Key {
@@ -300,7 +306,14 @@ const SEQUENCE_REJECTED = ['key-ahead', 'key-too-old', 'key-superseded'];
 
 function requestOf({ method, path, headers, key }: Target, body: string, sequence: Key | null): Request {
   const own = 'Idempotency-Key' in headers ? (key as string) : undefined;
-  return { method, path, headers, body, key: sequence === null ? own : `${sequence.id}/${sequence.number}` };
+  return {
+    method,
+    path,
+    headers,
+    body,
+    key: own,
+    sequence: sequence === null ? undefined : `${sequence.id}/${sequence.number}`,
+  };
 }
 
 const MISMATCHES = ['key-reused', 'hold-mismatch', 'grant-mismatch', 'resize-superseded'];

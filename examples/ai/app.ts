@@ -15,7 +15,7 @@ export const onPayment = (org: string, paymentId: string, cents: number) =>
 /** Throws `OutOfBounds`, without calling the model, unless both the organization and the member can pay for `max` tokens. */
 export function complete(org: string, user: string, model: keyof typeof PRICES, max: number, run: Generate) {
   const both = [`org:${org}`, `member:${org}/${user}`].map((name) => ({ name, amount: max * PRICES[model] }));
-  return quorate.withHolds(both, { force: true }, async ({ report, signal }) => {
+  return quorate.withHolds(both, {}, async ({ report, signal }) => {
     const { text, tokens } = await run(signal);
     report(tokens * PRICES[model]);
     return text;

@@ -32,7 +32,11 @@ app.get('/quota', async (_request, response) => {
 });
 
 app.use(
-  quorate.middleware.express({ name: (_request, response) => response.locals.counter, fail: 'closed' }),
+  quorate.middleware.express({
+    name: (_request, response) => response.locals.counter,
+    charge: 'on-success',
+    fail: 'closed',
+  }),
 );
 
 app.get('/hello', (_request, response) => {
@@ -43,3 +47,6 @@ const server = app.listen(Number(PORT), '127.0.0.1', (error) => {
   if (error) throw error;
   console.log(`Listening on http://127.0.0.1:${(server.address() as AddressInfo).port}`);
 });
+
+// Deliver the commits that an outage has delayed.
+process.once('SIGTERM', () => server.close(() => quorate.flush({ signal: AbortSignal.timeout(20_000) })));

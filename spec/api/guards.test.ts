@@ -1,7 +1,7 @@
 /** Writes at a node whose policy file, state or clock differs from the cluster's. */
 import test from 'ava';
 import type { Principal, Request, Result } from '../../src/api/execute.ts';
-import { parseKey } from '../../src/api/keys.ts';
+import { parseSequence } from '../../src/api/keys.ts';
 import { withPolicies } from '../../src/api/policies.ts';
 import { boundsAt, UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
@@ -229,7 +229,7 @@ test('period-ended uses up no key, sequence or hold ID', (t) => {
   const { a, atC } = setUp();
   const hourly = { type: 'calendar', max: 9n, calendar: 'hour/1/UTC', ends: [1, 2] } as const;
   const time = a.now.toString(16).padStart(12, '0');
-  const sequence = parseKey(`${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000/1`, 0, a.now);
+  const sequence = parseSequence(`${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000/1`, a.now);
   if (typeof sequence === 'string') throw new Error(sequence);
   const requests = (bounds: typeof UNBOUNDED) => [
     keyed('key', { ...plainAdd(1n), ...bounds }, keyOf('k')),

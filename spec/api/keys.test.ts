@@ -6,7 +6,7 @@ import {
   grantKey,
   holdKey,
   type KeyName,
-  parseKey,
+  parseSequence,
   plainKey,
 } from '../../src/api/keys.ts';
 import { isSameRequest } from '../../src/counter/entries/digest.ts';
@@ -21,7 +21,7 @@ const NOW = 1_798_000_000_000;
 const UUID = uuidAt(NOW, 0xabc);
 const RETENTION = 600_000;
 
-const parsed = (text: string) => parseKey(text, RETENTION, NOW) as KeyName;
+const parsed = (text: string) => parseSequence(text, NOW) as KeyName;
 
 test('all numbers of a sequence share one entry, whether its UUID is in uppercase or lowercase', (t) => {
   fc.assert(
@@ -37,28 +37,19 @@ test('all numbers of a sequence share one entry, whether its UUID is in uppercas
   );
 });
 
-test('any other text is a plain key with an entry of its own', (t) => {
-  const texts = [
-    '1',
-    'a',
-    'A',
-    '\xe4',
-    '\xff'.repeat(MAX_KEY_BYTES),
-    UUID,
-    `${UUID}/0`,
-    `${UUID}/01`,
-    `${UUID}/1 `,
-    `${UUID}/${10 ** 15}`,
-    `${UUID.replace('-7', '-4')}/1`,
-  ];
-  for (const text of texts) t.like(parsed(text), { retention: RETENTION, sequence: null }, text);
-  t.is(new Set(texts.map((text) => parsed(text).id)).size, texts.length);
+test('a key is opaque, and has an entry of its own', (t) => {
+  const texts = ['1', 'a', 'A', '\xe4', '\xff'.repeat(MAX_KEY_BYTES), UUID, `${UUID}/1`, `${UUID}/2`];
+  const keys = texts.map((text) => plainKey(text, RETENTION));
+  for (const key of keys) t.like(key, { retention: RETENTION, sequence: null });
+  t.is(new Set(keys.map(({ id }) => id)).size, texts.length);
 });
 
-test('a key that is empty, too long or from the future is rejected', (t) => {
-  for (const text of ['', 'k'.repeat(MAX_KEY_BYTES + 1)]) t.is(parseKey(text, RETENTION, NOW), 'bad length');
-  t.not(parseKey(`${UUID}/1`, RETENTION, NOW - MAX_SEQUENCE_LEAD_MS), 'ahead');
-  t.is(parseKey(`${UUID}/1`, RETENTION, NOW - MAX_SEQUENCE_LEAD_MS - 1), 'ahead');
+test('a sequence that is malformed or from the future is rejected', (t) => {
+  const numbers = ['', '/0', '/01', '/1 ', `/${10 ** 15}`];
+  for (const text of ['', `${UUID.replace('-7', '-4')}/1`, ...numbers.map((number) => UUID + number)])
+    t.is(parseSequence(text, NOW), 'invalid', text);
+  t.not(parseSequence(`${UUID}/1`, NOW - MAX_SEQUENCE_LEAD_MS), 'ahead');
+  t.is(parseSequence(`${UUID}/1`, NOW - MAX_SEQUENCE_LEAD_MS - 1), 'ahead');
 });
 
 test('keys, sequences and holds have separate namespaces', (t) => {

@@ -1,7 +1,7 @@
 /** A token's allowances of new keys and counters, against real entries. */
 import test from 'ava';
 import type { Request } from '../../src/api/execute.ts';
-import { type KeyName, parseKey, plainKey } from '../../src/api/keys.ts';
+import { type KeyName, parseSequence, plainKey } from '../../src/api/keys.ts';
 import type { Client } from '../../src/auth/access.ts';
 import type { Allowance } from '../../src/auth/allowances.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
@@ -114,7 +114,7 @@ test('a retry gets its response even if its counter is gone and the allowance of
 test("neither a sequence's next number nor an expired key gets past the allowance of new counters", (t) => {
   const { api, send } = setUp({ newCounters: 0 });
   const { time } = api.cluster.testNode('a');
-  const numbered = (number: number) => parseKey(`${uuidAt(time, 1)}/${number}`, 0, time) as KeyName;
+  const numbered = (number: number) => parseSequence(`${uuidAt(time, 1)}/${number}`, time) as KeyName;
   const brief = keyed('x', int64Add(1n), plainKey('k', 1_000));
   api.run(brief);
   api.run(keyed('x', DELETE, numbered(1)));

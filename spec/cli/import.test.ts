@@ -395,7 +395,7 @@ for (const when of ['before', 'after']) {
       const time = clock.now.toString(16).padStart(12, '0');
       const sequence = `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000`;
       const add = (number: number, query = '') =>
-        request('POST', `/counter/job${query}`, '1', { 'Idempotency-Key': `${sequence}/${number}` });
+        request('POST', `/counter/job${query}`, '1', { 'Idempotency-Sequence': `${sequence}/${number}` });
       await add(1, '?expire=3s');
       await request('PUT', '/counter/job/holds/h?max=10&ttl=3s', '4');
       if (when === 'before') clock.now += 10_000;
@@ -446,7 +446,7 @@ const DIFFERENCES: Record<string, Partial<CounterRecord>> = {
   'credits that expire': {
     value: '9',
     assignment: 'plan=pro',
-    account: accountWith('5', RESPONSE.expiresAt),
+    account: accountWith('5', Date.UTC(2100, 0)),
   },
 };
 
@@ -530,14 +530,15 @@ test.serial(
   async (t) => {
     const { fresh } = await twoClusters(t);
     const time = Date.now().toString(16).padStart(12, '0');
-    const key = `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000/1`;
+    const sequence = `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000/1`;
     // The old cluster's clocks were a day ahead for a while.
     await restore(await fileWith(t, await backupOf([], Date.now() + 24 * HOUR)), fresh[0].address);
     for (const node of fresh) await node.stop();
     for (const node of fresh) t.true(node.disk.shared.acks.horizon > Date.now());
     for (const node of fresh) await node.start();
     await fresh[1].says('/readyz', /^200/);
-    t.regex(await send(fresh[1], { method: 'POST', path: 'c', body: '1', key }), /too old/);
+    const request = { method: 'POST', body: '1', headers: { 'Idempotency-Sequence': sequence } };
+    t.regex(await (await fetch(`http://${fresh[1].address}/counter/c`, request)).text(), /too old/);
   },
 );
 
@@ -645,7 +646,11 @@ test.serial('a truncated backup is rejected before anything is written, from a f
   const truncated = (await backupOf(many)).replace(/.*\n$/, '');
   await t.throwsAsync(restore(await fileWith(t, truncated), node), { message: /the backup is truncated/ });
   await t.throwsAsync(piped(truncated), { code: 1, message: /stdin: the backup is truncated/ });
-  t.deepEqual(await restore(await fileWith(t, TWO), node, { check: true }), { counters: 2, entries: 0 });
+  t.deepEqual(await restore(await fileWith(t, TWO), node, { check: true }), {
+    counters: 2,
+    entries: 0,
+    invalid: 0,
+  });
   t.deepEqual(service.calls, []);
 
   service.run({ type: 'sum', counter: 'b', amount: 7n });

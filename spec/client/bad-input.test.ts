@@ -50,8 +50,13 @@ for (const [what, call, message] of [
   ],
   [
     'a string as force',
-    (q) => q.withHold('a', 1, { force: 'false' as never }, () => {}),
+    (q) => q.commit({ name: 'a', id: 'h' }, 1, { force: 'false' as never }),
     /^force must be true or/,
+  ],
+  [
+    'force for a job',
+    (q) => q.withHold('a', 1, { force: true } as never, () => {}),
+    /^force applies only to commit/,
   ],
   ['an empty key', (q) => q.add('a', 1, { key: '' }), /^a key must be 1 to 255 bytes long; got 0$/],
   ['a long key', (q) => q.set('a', 1, { key: 'ä'.repeat(128) }), /^a key must be .*; got 256$/],

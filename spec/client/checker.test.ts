@@ -26,6 +26,12 @@ test.serial('every outcome that the client reports matches the final totals', as
   t.deepEqual([...missing], []);
 });
 
+slowTest('every job that has run is billed exactly once, through outages of a minute', async (t) => {
+  // These seeds pause and kill two nodes.
+  for (const seed of [202, 204])
+    t.deepEqual((await runRound(cluster, seed, { outageMs: 60_000 })).violations, []);
+});
+
 slowTest('every outcome matches the final totals while nodes are paused and killed', async (t) => {
   for (let seed = 100; seed < 120; seed += 1) await check(t, seed);
 });

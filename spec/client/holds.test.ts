@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
 import {
-  CommitFailed,
+  type FailedCommit,
   HoldEnded,
   Mismatch,
   NotCounted,
@@ -13,7 +13,13 @@ import { FakeCluster } from './fake-cluster.ts';
 async function start(t: ExecutionContext) {
   const cluster = await FakeCluster.start(t, 2);
   cluster.frozenAt = Date.now();
-  const quorate = new Quorate({ nodes: cluster.urls, timeout: 60_000, attemptTimeout: 60_000 });
+  const failures: (FailedCommit & { code: string })[] = [];
+  const quorate = new Quorate({
+    nodes: cluster.urls,
+    timeout: 60_000,
+    attemptTimeout: 60_000,
+    onCommitFailed: (commit, { code }) => failures.push({ ...commit, code }),
+  });
   const pass = (milliseconds: number) => {
     cluster.frozenAt = cluster.now + milliseconds;
   };
@@ -22,7 +28,7 @@ async function start(t: ExecutionContext) {
     const { value, held } = await quorate.quota(name, { max: 0 });
     return [value, held];
   };
-  return { cluster, quorate, pass, usage };
+  return { cluster, quorate, pass, usage, failures };
 }
 
 const HOUR = 3_600_000;
@@ -160,7 +166,7 @@ for (const [what, amount, name] of [
   test(`work that reports ${what} is charged its last valid report, or else its hold`, async (t) => {
     const { quorate, usage } = await start(t);
     const counters = ['user', 'org'].map((name) => ({ name, amount: 5 }));
-    const work = quorate.withHolds(counters, { force: true }, ({ report }) => {
+    const work = quorate.withHolds(counters, {}, ({ report }) => {
       report(3, 'org');
       report(amount, name);
     });
@@ -189,19 +195,6 @@ test('withHolds rejects an ambiguous report before it places a hold or runs the 
     1n,
     -1_200n,
   ]);
-});
-
-test('if the function throws and its report is not committed, the error has both failures', async (t) => {
-  const { quorate } = await start(t);
-  const thrown = new Error('canceled');
-  Object.assign(thrown, { request: { thrown } });
-  const work = quorate.withHold('c', 5, { max: 5 }, ({ report }) => {
-    report(7);
-    throw thrown;
-  });
-  const error = await t.throwsAsync(work, { instanceOf: CommitFailed });
-  t.like(error, { thrown, cause: { name: 'OutOfBounds' }, pending: [{ amount: 7n }] });
-  t.like(JSON.parse(JSON.stringify(error)), { thrown: 'Error: canceled' });
 });
 
 /** A counter that is full, and a client whose first requests are delayed, get a proxy's 429, or arrive. */
@@ -281,19 +274,29 @@ test('withHold gives a full TTL to a hold that an earlier call has placed with t
   });
 });
 
-test('if the commit fails, the error has the result and the holds to finish, unless force avoids that', async (t) => {
-  const { quorate, usage } = await start(t);
-  const overrun = (name: string, force: boolean) =>
-    quorate.withHold(name, 5, { max: 10, force }, ({ report }) => {
-      report(12);
-      return 'reply';
-    });
-  const error = await t.throwsAsync(overrun('c', false), { instanceOf: CommitFailed, code: 'commit-failed' });
-  t.true(error.cause instanceof OutOfBounds);
-  t.deepEqual([error.result, await usage('c')], ['reply', [0n, 5n]]);
-  for (const hold of error.pending) await quorate.commit(hold, hold.amount, { force: true });
+test('work is billed even if it exceeds its bounds, throws, or outlasts its hold', async (t) => {
+  const { quorate, usage, pass } = await start(t);
+  const work = quorate.withHold('c', 5, { max: 10 }, ({ report }) => {
+    report(12);
+    pass(HOUR / 2);
+    throw new Error('canceled');
+  });
+  await t.throwsAsync(work, { message: 'canceled' });
   t.deepEqual(await usage('c'), [12n, 0n]);
-  t.deepEqual([await overrun('d', true), await usage('d')], ['reply', [12n, 0n]]);
+});
+
+test("a job's hold is remembered for an hour, unless the caller chose its ID or its retention", async (t) => {
+  const { quorate, pass } = await start(t);
+  const ids: string[] = [];
+  for (const options of [{}, { id: 'job' }, { retention: '2h' }] as const)
+    ids.push(await quorate.withHolds([{ name: 'c', amount: 1 }], options, ({ id }) => id));
+  ids.push(await quorate.withHold('c', 1, {}, ({ id }) => id));
+  const statuses = () =>
+    Promise.all(ids.map(async (id) => (await quorate.getHold({ name: 'c', id }))?.status));
+  pass(HOUR);
+  t.deepEqual(await statuses(), Array(4).fill('committed'));
+  pass(120_000);
+  t.deepEqual(await statuses(), [undefined, 'committed', 'committed', undefined]);
 });
 
 const BOTH = [
@@ -397,16 +400,10 @@ test('withHolds commits the amount that is reported for all counters, or for one
   );
 });
 
-test('withHolds commits nothing if one of its holds has ended', async (t) => {
-  const { quorate, usage } = await start(t);
-  const work = quorate.withHolds(BOTH, TO_BOTH, ({ id }) => quorate.void({ name: 'org', id }));
-  const error = await t.throwsAsync(work, { instanceOf: CommitFailed });
-  t.true(error.cause instanceof HoldEnded);
-  t.deepEqual(
-    [error.pending.map(({ name }) => name), await usage('user')],
-    [
-      ['user', 'org'],
-      [0n, 4n],
-    ],
-  );
+test('if someone voids a hold of a running job, the others are committed, and the application is told', async (t) => {
+  const { quorate, usage, failures } = await start(t);
+  const { id } = await quorate.withHolds(BOTH, TO_BOTH, ({ id }) => quorate.void({ name: 'org', id }));
+  t.deepEqual(await usage('user'), [4n, 0n]);
+  t.like(failures, [{ name: 'org', id, amount: 6n, code: 'hold-ended' }]);
+  t.is(failures.length, 1);
 });

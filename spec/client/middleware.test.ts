@@ -1,6 +1,6 @@
 /** The middleware in real frameworks, against three real nodes that require a token. Only the first has the plan `new`. */
 import { hash } from 'node:crypto';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { rm, writeFile } from 'node:fs/promises';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -12,15 +12,24 @@ import Fastify from 'fastify';
 import { Hono } from 'hono';
 import Koa from 'koa';
 import { MAX_CALLS } from '../../client/src/limits.ts';
-import { type MiddlewareOptions, Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
+import {
+  type MiddlewareOptions,
+  type Notice,
+  Quorate,
+  type QuorateOptions,
+  type Rejection,
+} from '../../client/src/quorate.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 import { createDirectory } from '../store/temporary.ts';
+import { overloaded } from './scripted.ts';
 
 const LIMIT = 10;
 const POLICIES = `policies:
   paid: { prefix: "paid:", expire: never, plans: { one: { limit: 1/1d } } }
   soft: { prefix: "soft:", expire: never, mode: soft, limit: 2/1d }
   shadow: { prefix: "shadow:", expire: never, mode: shadow, limit: 1/1d }
+  fast: { prefix: "fast:", expire: never, limit: [1/1h, 100/year] }
+  warn: { prefix: "warn:", expire: never, history: 3, limit: 10/year, warn: 50%, lowBalance: 3 }
   api:
     prefix: "api:"
     expire: never
@@ -31,7 +40,7 @@ const POLICIES = `policies:
 `;
 const TOKENS = [
   { name: 'admin', admin: true },
-  { name: 'app', add: ['api:', 'paid:', 'soft:', 'shadow:', 'none:'] },
+  { name: 'app', add: ['api:', 'paid:', 'soft:', 'shadow:', 'none:', 'fast:', 'warn:'] },
   { name: 'frugal', add: ['api:'], newCounters: 1 },
 ].map((token) => ({ ...token, sha256: hash('sha256', token.name) }));
 
@@ -54,26 +63,40 @@ const clientOf = (options: Partial<QuorateOptions> = {}) =>
 const admin = clientOf({ token: 'admin' });
 
 type Options = MiddlewareOptions<[customer: string | null | undefined]>;
-type Send = (customer?: string) => Promise<Response>;
-/** Starts an app with a middleware for each of `all`. `handle` returns the body of an admitted request. */
+type Send = (customer?: string, init?: RequestInit) => Promise<Response>;
+type Handle = () => Promise<{ readonly status: number; readonly body: ReadableStream<Uint8Array> | string }>;
+/** Starts an app with a middleware for each of `all`. `handle` responds to an admitted request. */
 type Start = (
   t: ExecutionContext,
   quorate: Quorate,
   all: readonly Options[],
-  handle: () => ReadableStream<Uint8Array>,
+  handle: Handle,
 ) => Promise<Send>;
 
-const init = (customer?: string) => ({ headers: customer === undefined ? {} : { customer } });
+const init = (customer?: string, more: RequestInit = {}) => ({
+  ...more,
+  headers: { ...more.headers, ...(customer !== undefined && { customer }) },
+});
+const responseOf = ({ status, body }: Awaited<ReturnType<Handle>>) => new Response(body, { status });
+const streamOf = (body: ReadableStream | string) => (typeof body === 'string' ? body : Readable.from(body));
+
+/** Emits `close` for each response of an app that listens on a socket. */
+const responses = new EventEmitter();
 
 async function listening(t: ExecutionContext, server: Server): Promise<Send> {
   if (!server.listening) await once(server, 'listening');
   t.teardown(() => server.close().closeAllConnections());
-  return (customer) => fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, init(customer));
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  server.on('request', (_, response) => response.on('close', () => responses.emit('close')));
+  return (customer, more) => fetch(url, init(customer, more));
 }
 
 /** The options that don't depend on the framework. */
-const shared = ({ fail, cost, onError }: Options) => ({
+const shared = ({ fail, charge, cost, skip, onRejected, onError }: Options) => ({
   fail,
+  charge,
+  skip: skip && (() => skip(null)),
+  onRejected: onRejected && ((rejection: Rejection) => onRejected(rejection, null)),
   cost: typeof cost === 'function' ? () => cost(null) : cost,
   onError: onError && ((error: Parameters<typeof onError>[0]) => onError(error, null)),
 });
@@ -85,31 +108,36 @@ const FRAMEWORKS: Readonly<Record<string, Start>> = {
         middleware.fetch({ ...shared(one), name: (request) => one.name(request.headers.get('customer')) })(
           inner,
         ),
-      async (_: Request) => new Response(handle()),
+      async (_: Request) => responseOf(await handle()),
     );
-    return (customer) =>
-      handler(new Request('http://app', init(customer))).catch(() => new Response('', { status: 500 }));
+    return (customer, more) =>
+      handler(new Request('http://app', init(customer, more))).catch(() => new Response('', { status: 500 }));
   },
   async Hono(_, { middleware }, all, handle) {
     const app = new Hono().onError((_, c) => c.text('', 500));
     for (const one of all)
       app.use(middleware.hono({ ...shared(one), name: (c) => one.name(c.req.header('customer')) }));
-    app.get('/', () => new Response(handle()));
-    return async (customer) => app.request('/', init(customer));
+    app.all('/', async () => responseOf(await handle()));
+    return async (customer, more) => app.request('/', init(customer, more));
   },
   Express(t, { middleware }, all, handle) {
     const app = express().set('env', 'test');
     for (const one of all)
       app.use(middleware.express({ ...shared(one), name: (req) => one.name(req.get('customer')) }));
-    app.get('/', (_, response) => void Readable.from(handle()).pipe(response));
+    app.all('/', async (_, response) => {
+      const { status, body } = await handle();
+      if (typeof body === 'string') response.status(status).send(body);
+      else Readable.from(body).pipe(response.status(status));
+    });
     return listening(t, app.listen(0, '127.0.0.1'));
   },
   Koa(t, { middleware }, all, handle) {
     const app = Object.assign(new Koa(), { silent: true });
     for (const one of all)
       app.use(middleware.koa({ ...shared(one), name: (ctx) => one.name(ctx.get('customer')) }));
-    app.use((ctx) => {
-      ctx.body = Readable.from(handle());
+    app.use(async (ctx) => {
+      const { status, body } = await handle();
+      [ctx.status, ctx.body] = [status, streamOf(body)];
     });
     return listening(t, app.listen(0, '127.0.0.1'));
   },
@@ -119,7 +147,11 @@ const FRAMEWORKS: Readonly<Record<string, Start>> = {
     const onRequest = all.map((one) =>
       middleware.fastify({ ...shared(one), name: (request) => one.name(request.headers.customer) }),
     );
-    app.get('/', { onRequest }, async () => Readable.from(handle()));
+    app.all('/', { onRequest }, async (_, reply) => {
+      const { status, body } = await handle();
+      reply.code(status);
+      return streamOf(body);
+    });
     await app.listen({ port: 0, host: '127.0.0.1' });
     return listening(t, app.server);
   },
@@ -132,14 +164,19 @@ async function appOf(
   quorate: Quorate,
   ...changes: Partial<Options>[]
 ) {
-  const app = { errors: [] as string[], handled: 0, body: () => new Blob(['hello']).stream() };
+  const app = {
+    errors: [] as string[],
+    handled: 0,
+    status: async () => 200,
+    body: (): ReadableStream | string => new Blob(['hello']).stream(),
+  };
   const onError: Options['onError'] = ({ code }) => app.errors.push(code);
   const all = (changes.length > 0 ? changes : [{}]).map(
     (change): Options => ({ name: async (customer) => customer, fail: 'open', onError, ...change }),
   );
-  const send = await (FRAMEWORKS[framework] as Start)(t, quorate, all, () => {
+  const send = await (FRAMEWORKS[framework] as Start)(t, quorate, all, async () => {
     app.handled += 1;
-    return app.body();
+    return { status: await app.status(), body: app.body() };
   });
   const statuses = async (...customers: string[]) => {
     const found = [];
@@ -151,6 +188,8 @@ async function appOf(
 
 const remainingIn = ({ headers }: Response) =>
   [...(headers.get('RateLimit') ?? '').matchAll(/;r=(\d+)/g)].map(([, amount]) => Number(amount));
+
+const CHARGES = ['upfront', 'on-success'] as const;
 
 for (const framework of Object.keys(FRAMEWORKS)) {
   test.serial(
@@ -166,8 +205,8 @@ for (const framework of Object.keys(FRAMEWORKS)) {
       t.deepEqual(await rejected.json(), {
         title: 'Too Many Requests',
         status: 429,
-        code: 'rate-limited',
-        detail: 'rate limit exceeded',
+        code: 'quota-exceeded',
+        detail: 'the quota is used up',
       });
       for (const response of [admitted, rejected]) {
         t.deepEqual(remainingIn(response), [4]);
@@ -218,7 +257,187 @@ for (const framework of Object.keys(FRAMEWORKS)) {
     t.deepEqual([rejected.status, rejected.headers.get('Retry-After'), closed.handled], [503, '1', 0]);
     t.notRegex(await rejected.text(), /127\.0\.0\.1|node/);
   });
+
+  test.serial(`${framework}: preflights and skipped requests are free, even without any quota`, async (t) => {
+    const name = `api:free ${framework}`;
+    let skips = false;
+    const app = await appOf(t, framework, clientOf(), { cost: LIMIT, skip: async () => skips });
+    const preflight = {
+      method: 'OPTIONS',
+      headers: { Origin: 'https://a.example', 'Access-Control-Request-Method': 'PUT' },
+    };
+    const statuses = [];
+    for (const more of [preflight, {}, preflight, { method: 'OPTIONS' }])
+      statuses.push((await app.send(name, more)).status);
+    t.deepEqual([statuses, (await app.send(undefined, preflight)).status], [[200, 200, 200, 429], 200]);
+    skips = true;
+    t.deepEqual([await app.statuses(name), await admin.consistentValue(name)], [[200], BigInt(LIMIT)]);
+  });
+
+  test.serial(`${framework}: the application learns the reason, and may write the response`, async (t) => {
+    const seen: Rejection[] = [];
+    const onRejected = async (rejection: Rejection) => {
+      seen.push(rejection);
+      if (rejection.reason !== 'quota-exceeded') return undefined;
+      return Response.json({ left: `${rejection.remaining}` }, { status: 402, headers: { Link: '</buy>' } });
+    };
+    await admin.setOverride('api:banned', 'abuse', { blocked: true });
+    for (const charge of CHARGES) {
+      const [spent, fast] = [`api:spent ${framework} ${charge}`, `fast:${framework} ${charge}`];
+      await Promise.all([admin.add(spent, LIMIT), admin.add(fast, 1)]);
+      const app = await appOf(t, framework, clientOf(), { charge, onRejected });
+      const response = await app.send(spent);
+      t.deepEqual([response.status, await response.json(), remainingIn(response)], [402, { left: '0' }, [0]]);
+      t.regex(
+        `${response.headers.get('Content-Type')} ${response.headers.get('Link')}`,
+        /^application\/json.* <\/buy>$/,
+      );
+      t.like(seen.pop(), { name: spent, limits: [{ policy: 'year', max: BigInt(LIMIT), remaining: 0n }] });
+      for (const [name, code] of [
+        [fast, 'rate-limited'],
+        ['api:banned', 'blocked'],
+        ['paid:stranger', 'no-plan'],
+      ]) {
+        t.like(await (await app.send(name)).json(), { status: 429, code });
+        t.is(seen.pop()?.reason as string, code as string);
+      }
+      t.is(app.handled, 0);
+    }
+  });
+
+  test.serial(`${framework}: on-success charges only for a response below 400`, async (t) => {
+    const [quorate, name] = [clientOf(), `api:settled ${framework}`];
+    const app = await appOf(t, framework, quorate, { charge: 'on-success', cost: 4 });
+    const sequence = [
+      [500, 0n],
+      [404, 0n],
+      [null, 0n],
+      [200, 4n],
+      [503, 4n],
+      [201, 8n],
+    ] as const;
+    for (const [status, value] of sequence) {
+      app.status = async () => status ?? Promise.reject(new Error('the handler has failed'));
+      const response = await app.send(name);
+      await response.text();
+      await quorate.flush();
+      t.like(
+        { status: response.status, ...(await admin.available(name)) },
+        { status: status ?? 500, value, held: 0n },
+      );
+    }
+    t.deepEqual([await app.statuses(name), app.handled], [[429], sequence.length]);
+  });
+
+  if (['Express', 'Koa', 'Fastify'].includes(framework))
+    test.serial(`${framework}: hanging up neither makes a success free nor bills a failure`, async (t) => {
+      const quorate = clientOf();
+      const app = await appOf(t, framework, quorate, { charge: 'on-success' });
+      const billed = (name: string) =>
+        eventually(`the hold on ${name} has ended`, async () => {
+          const { value, held } = await admin.available(name);
+          return held === 0n ? value : null;
+        });
+      for (const [status, value] of [
+        [200, 1n],
+        [500, 0n],
+      ] as const) {
+        const [name, caller] = [`api:early ${framework} ${status}`, new AbortController()];
+        app.body = () => 'too late';
+        app.status = async () => {
+          caller.abort();
+          await once(responses, 'close');
+          return status;
+        };
+        await t.throwsAsync(app.send(name, { signal: caller.signal }), { any: true });
+        t.is(await billed(name), value);
+      }
+      app.status = async () => 200;
+      app.body = () => new ReadableStream({ start: (stream) => stream.enqueue(Buffer.from('never ends')) });
+      await (await app.send(`api:late ${framework}`)).body?.cancel();
+      t.is(await billed(`api:late ${framework}`), 1n);
+    });
 }
+
+test.serial('on-success admits by the same rules as an upfront charge', async (t) => {
+  const quorate = clientOf();
+  const app = await appOf(t, 'Fetch', quorate, { charge: 'on-success' });
+  await admin.setOverride('soft:barred', 'abuse', { blocked: true });
+  t.deepEqual(await app.statuses('soft:h', 'soft:h', 'soft:h', 'soft:barred'), [200, 200, 429, 429]);
+  t.deepEqual(await app.statuses('shadow:h', 'shadow:h', 'none:h'), [200, 200, 500]);
+  t.deepEqual(await Promise.all(['soft:h', 'shadow:h'].map((name) => admin.consistentValue(name))), [2n, 2n]);
+  const asking = await appOf(t, 'Fetch', quorate, { charge: 'on-success', cost: 0 });
+  t.deepEqual(await asking.statuses('soft:h', 'soft:fresh'), [429, 200]);
+  const burst = await Promise.all(Array.from({ length: 3 * LIMIT }, () => app.send('api:held burst')));
+  t.deepEqual(
+    [burst.filter(({ ok }) => ok).length, await admin.consistentValue('api:held burst')],
+    [LIMIT, BigInt(LIMIT)],
+  );
+});
+
+test.serial('an Express application may respond to a rejection in its usual way', async (t) => {
+  const limited = clientOf().middleware.express({
+    name: () => 'paid:nobody',
+    fail: 'closed',
+    onRejected: (_rejection, _request, response) => response.status(402).send('pay'),
+  });
+  const response = await (await listening(t, express().use(limited).listen(0, '127.0.0.1')))();
+  t.deepEqual([response.status, await response.text()], [402, 'pay']);
+});
+
+test.serial(
+  'a customer who was just rejected does not fail open, until they are admitted again',
+  async (t) => {
+    let isShedding = false;
+    const shedding: typeof fetch = async (url, init) =>
+      isShedding ? overloaded({ key: '' } as never) : fetch(url, init);
+    await admin.setOverride('api:flooder', 'abuse', { blocked: true });
+    await admin.add('api:buyer', LIMIT);
+    const app = await appOf(t, 'Fetch', clientOf({ fetch: shedding, timeout: 2_000 }));
+    t.deepEqual(
+      await app.statuses('api:flooder', 'api:buyer', 'fast:flooder', 'fast:flooder'),
+      [429, 429, 200, 429],
+    );
+    await admin.grantCredits('api:buyer', 'payment', 5);
+    t.deepEqual(await app.statuses('api:buyer'), [200]);
+    isShedding = true;
+    const responses = await Promise.all(
+      ['api:flooder', 'fast:flooder', 'api:buyer', 'api:other'].map((name) => app.send(name)),
+    );
+    t.deepEqual(
+      responses.map(({ status }) => status),
+      [503, 503, 200, 200],
+    );
+  },
+);
+
+test.serial('one callback gets the notices of every kind of call', async (t) => {
+  const notices: Notice[] = [];
+  const quorate = clientOf({ onNotice: (notice) => notices.push(notice) });
+  const through = (charge: Options['charge']) => async (name: string) =>
+    (await appOf(t, 'Fetch', quorate, { charge, cost: 8 })).send(name);
+  const calls: Record<string, (name: string) => Promise<unknown>> = {
+    add: (name) => quorate.add(name, 8),
+    addAll: (name) =>
+      quorate.addAll([
+        { name: 'api:quiet', amount: 1 },
+        { name, amount: 8 },
+      ]),
+    commit: async (name) => quorate.commit(await quorate.hold(name, 8)),
+    withHold: (name) => quorate.withHold(name, 1, {}, ({ report }) => report(8)),
+    withHolds: (name) => quorate.withHolds([{ name, amount: 8 }], {}, () => {}),
+    upfront: through('upfront'),
+    'on-success': through('on-success'),
+  };
+  for (const [kind, call] of Object.entries(calls)) {
+    const name = `warn:${kind}`;
+    await call(name);
+    t.deepEqual(notices.splice(0), [
+      { type: 'threshold', name, policy: 'year', percent: 50 },
+      { type: 'low-balance', name },
+    ]);
+  }
+});
 
 test.serial(
   'a blocked customer and one without a plan get 429 without Retry-After, and pay nothing',
@@ -367,6 +586,8 @@ test.serial('invalid options throw when the middleware is created', (t) => {
     { name, fail: 'open', cost: -1 },
     { name, fail: 'open', onError: 'log' },
     { name, fail: 'open', limit: 5 },
+    { name, fail: 'open', charge: 'later' },
+    { name, fail: 'open', skip: true },
   ])
     t.throws(() => admin.middleware.express(options as never), { code: 'invalid-argument' });
 });
@@ -498,6 +719,27 @@ test.serial(
     await victim.ready();
     const thawed = clientOf({ nodes: [victim.url], token: 'admin' });
     for (const name of names) t.is((await thawed.add(name, 1)).value, BigInt(LIMIT + 1));
+  },
+);
+
+test.serial(
+  'with on-success, requests that get a 503 while two nodes are stalled cost nothing',
+  async (t) => {
+    const quorate = clientOf({ timeout: 500 });
+    const apps = await Promise.all(
+      Object.keys(FRAMEWORKS).map((framework) =>
+        appOf(t, framework, quorate, { charge: 'on-success', fail: 'closed' }),
+      ),
+    );
+    const stalled = cluster.nodes.slice(1);
+    for (const node of stalled) node.signal('SIGSTOP');
+    const responses = await Promise.all(
+      apps.flatMap((app, at) => [1, 2, 3].map(() => app.send(`api:stalled ${at}`))),
+    );
+    for (const node of stalled) node.signal('SIGCONT');
+    t.deepEqual(new Set(responses.map(({ status }) => status)), new Set([503]));
+    await quorate.flush();
+    for (const at of apps.keys()) t.like(await admin.available(`api:stalled ${at}`), { value: 0n, held: 0n });
   },
 );
 

@@ -1,6 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
 import {
-  CommitFailed,
   HoldEnded,
   jsonReplacer,
   NotCounted,
@@ -49,9 +48,6 @@ test('errors that contain integers can be serialized as JSON', async (t) => {
   const quorate = await start(t);
   const rejected = await t.throwsAsync(quorate.add('c', 11, { limits }), { instanceOf: OutOfBounds });
   t.like(roundTrip(rejected), { name: 'OutOfBounds', counter: 'c', value: '0', remaining: '10' });
-  const overrun = quorate.withHold('c', 1, { max: 5 }, ({ report }) => report(6));
-  const failed = await t.throwsAsync(overrun, { instanceOf: CommitFailed });
-  t.like(roundTrip(failed), { code: 'commit-failed', pending: [{ amount: '6' }] });
 });
 
 test('every error keeps its message in JSON', (t) => {
@@ -63,9 +59,6 @@ test('every error keeps its message in JSON', (t) => {
     new Unknown('why', 'k'),
   ])
     t.like(roundTrip(error), { name: error.name, code: error.code, message: 'why' });
-  const { message, cause } = roundTrip(new CommitFailed(new Unknown('why'), null, []));
-  t.regex(message, /failed: why$/);
-  t.is(cause.message, 'why');
 });
 
 test('jsonReplacer serializes a bare bigint', (t) => {

@@ -6,7 +6,7 @@ export interface Sent {
   readonly url: string;
   readonly method: string | undefined;
   readonly body: string;
-  /** The whole Idempotency-Key. The next three fields are the parts of a sequence. */
+  /** The Idempotency-Key or the Idempotency-Sequence. The next three fields are the parts of a sequence. */
   readonly key: string;
   readonly id: string;
   readonly number: number;
@@ -23,6 +23,7 @@ interface Batched {
   readonly path: string;
   readonly body?: string;
   readonly key?: string;
+  readonly sequence?: string;
 }
 
 /** Calls `respond` for each request, including each one in a batch. `sizes` has the number of them in each HTTP request. */
@@ -38,7 +39,7 @@ export function scripted(respond: Responder, options: Partial<QuorateOptions> = 
     body: unknown,
     signal?: Sent['signal'],
   ) => {
-    const [, id = '', number] = /^"([0-9a-f-]{36})\/([0-9]+)"$/.exec(key) ?? [];
+    const [, id = '', number] = /^([0-9a-f-]{36})\/([0-9]+)$/.exec(key) ?? [];
     const timestamp = Number.parseInt(id.replace('-', '').slice(0, 12), 16);
     const one = { url, method, key, body: String(body), id, number: Number(number), timestamp, signal };
     sent.push(one);
@@ -60,12 +61,24 @@ export function scripted(respond: Responder, options: Partial<QuorateOptions> = 
         const batch: Batched[] | null =
           pathname === '/counters/batch' ? JSON.parse(String(body)).requests : null;
         sizes.push(batch?.length ?? 1);
+        const fields = new Headers(headers);
         const response =
           batch === null
-            ? serve(String(url), method, new Headers(headers).get('Idempotency-Key') ?? '', body, signal)
+            ? serve(
+                String(url),
+                method,
+                fields.get('Idempotency-Key') ?? fields.get('Idempotency-Sequence') ?? '',
+                body,
+                signal,
+              )
             : linesOf(
                 batch.map((one) =>
-                  serve(origin + one.path, one.method, one.key ? `"${one.key}"` : '', one.body),
+                  serve(
+                    origin + one.path,
+                    one.method,
+                    one.key ? `"${one.key}"` : (one.sequence ?? ''),
+                    one.body,
+                  ),
                 ),
               );
         response.then(resolve, reject).then(() => open.delete(signal));

@@ -8,28 +8,25 @@ import type { Item } from '../../client/src/exchange.ts';
 import {
   BACKLOG_MARGIN_MS,
   BUSY_ATTEMPTS,
-  COMMIT_RETRY_MS,
   CONGESTION,
   COOLDOWN_MS,
   MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH_DELAY_MS,
   MAX_CALLS,
   MAX_CONNECTING_WATCHES,
-  MAX_HOLDS_IN_DOUBT,
   MAX_HOLDS_IN_FLIGHT,
-  MAX_ORPHANS_IN_FLIGHT,
   MAX_PER_COUNTER,
+  MAX_SETTLEMENTS,
+  MAX_SETTLEMENTS_IN_FLIGHT,
   MAX_SURVEY_INTERVAL_MS,
   MIN_CONCURRENCY,
-  ORPHAN_RETRY_MS,
   PLAN_ATTEMPTS,
-  REJECTED_ORPHAN_RETRY_MS,
+  SETTLE_RETRY_MS,
   SMALL_BATCH,
   TIMEOUT_MS,
   WATCH_IDLE_TIMEOUT_MS,
 } from '../../client/src/limits.ts';
 import { sleep } from '../../client/src/nodes.ts';
-import { Orphans } from '../../client/src/orphans.ts';
 import {
   HoldEnded,
   type HoldRef,
@@ -39,6 +36,7 @@ import {
   Unknown,
 } from '../../client/src/quorate.ts';
 import type { Reply } from '../../client/src/reply.ts';
+import { Settlements } from '../../client/src/settlements.ts';
 import { Write } from '../../client/src/write.ts';
 import { slowTest } from '../extent.ts';
 import {
@@ -356,7 +354,7 @@ test.serial(
     await later(wait());
     t.deepEqual(
       sent.slice(1).map(({ url }) => url.split('/').at(-1)),
-      [...Array(3).fill('extend?ttl=1200ms'), 'commit'],
+      [...Array(3).fill('extend?ttl=1200ms'), 'commit?force'],
     );
     t.false(signal.aborted);
   },
@@ -1393,13 +1391,14 @@ test.serial('jobs that end together are all committed, however long their queue 
   t.deepEqual(await end(), new Set([undefined]));
 });
 
-test.serial('in an outage, the queued commits of jobs fail within one timeout and one probe', async (t) => {
-  const { quorate, world } = distant();
+test.serial('in an outage, jobs that end together return within one timeout', async (t) => {
+  const { quorate, world } = distant({ onCommitFailed: () => {} });
   const end = await runningJobs(quorate);
   setTimeout(() => Object.assign(world, { latency: 60_000 }), 3_000);
   const from = now;
-  t.deepEqual(await end(), new Set(['CommitFailed']));
-  t.true(now - from < 3_000 + LATENCY_MS + 2_000 + 2_100, `${now - from} ms`);
+  t.deepEqual(await end(), new Set([undefined]));
+  t.true(now - from < 3_000 + LATENCY_MS + 2_100, `${now - from} ms`);
+  await quorate.flush({ signal: AbortSignal.abort() });
 });
 
 for (const [what, call] of [
@@ -1486,7 +1485,7 @@ slowTest('the commits of jobs do not count toward the limit on pending calls', a
   const end = sleep(100);
   const jobs = Array.from({ length: MAX_CALLS / 16 + 1 }, (_, job) => {
     const names = Array.from({ length: 16 }, (_, at) => `${job}-${at}`);
-    return quorate.withHolds(charges(...names), { force: true }, () => end);
+    return quorate.withHolds(charges(...names), {}, () => end);
   });
   const commit = sleep(101).then(() => quorate.commit({ name: 'a', id: 'other' }));
   setTimeout(() => Object.assign(world, { latency: 10 }), 99);
@@ -1513,26 +1512,6 @@ test.serial('a short TTL grows while the cluster is slow, and shrinks again', as
   t.deepEqual(lapses, []);
   t.regex(`${sent.findLast(({ url }) => url.includes('/extend'))?.url}`, /ttl=1200ms/);
 });
-
-for (const [backlogMs, outcome] of [
-  [5_000, 'committed'],
-  [35_000, 'CommitFailed'],
-] as const)
-  test.serial(
-    `a job whose counter has a backlog for ${backlogMs} ms at ready nodes ends as ${outcome}`,
-    async (t) => {
-      const since = new Map<string, number>();
-      const { quorate, world } = distant({}, ({ url }) => {
-        const [step] = /extend|commit/.exec(url) ?? [];
-        if (step !== undefined && !since.has(step)) since.set(step, now);
-        world.latency = step !== undefined && now < (since.get(step) ?? 0) + backlogMs ? 3_000 : 1;
-      });
-      const from = now;
-      const job = quorate.withHolds(charges('user', 'org'), {}, () => 'committed');
-      t.is(await later(job.catch(({ name }) => name)), outcome);
-      t.true(now - from < COMMIT_RETRY_MS + 2_500, `${now - from} ms`);
-    },
-  );
 
 test.serial('a TTL grows to whole milliseconds, and not beyond the default', async (t) => {
   for (const [latency, ttl] of [
@@ -1577,7 +1556,7 @@ test.serial(
       [50, 1],
       [300, 1],
     ] as const) {
-      const { quorate, world, sent } = distant({ timeout: 300 });
+      const { quorate, world, sent } = distant({ timeout: 300, onCommitFailed: () => {} });
       world.latency = 100;
       if (failsAt < Infinity) setTimeout(() => Object.assign(world, { isDown: true }), failsAt);
       const job = quorate.withHolds(charges('a', 'b'), { id: 'job', ttl: 1_200 }, ({ signal, report }) => {
@@ -1587,9 +1566,11 @@ test.serial(
         return sleep(350);
       });
       await later(job.catch(() => sleep(300)));
-      const { length } = sent;
+      const extensions = () => sent.filter(({ url }) => url.includes('/extend')).length;
+      const before = extensions();
       await later(sleep(2_000));
-      t.is(sent.length, length);
+      t.is(extensions(), before);
+      await quorate.flush({ signal: AbortSignal.abort() });
     }
   },
 );
@@ -1636,17 +1617,9 @@ test.serial("a job's commit is retried while other writes succeed, even if probe
     world.latency = /commit|readyz/.test(url) && now < until ? 3_000 : 1;
   });
   const other = sleep(1_500).then(() => quorate.add('b'));
-  await t.notThrowsAsync(later(Promise.all([quorate.withHold('a', 1, {}, () => {}), other])));
-});
-
-test.serial("the pause before a commit's retry does not outlast its hold", async (t) => {
-  withoutJitter(t);
-  const from = now;
-  const { quorate, world } = distant({ timeout: 500 }, ({ url }) => {
-    world.latency = url.includes('commit') && now < from + 7_500 ? 1_000 : 1;
-  });
-  await later(quorate.withHold('a', 1, { ttl: 10_000 }, () => {}));
-  t.true(now - from < 10_000, `${now - from} ms`);
+  await later(Promise.all([quorate.withHold('a', 1, {}, () => {}), other]));
+  await later(quorate.flush());
+  t.true(now < until + 5_000);
 });
 
 test.serial('a new hold also waits for later commits, but only while some are overdue', async (t) => {
@@ -1666,9 +1639,14 @@ test.serial('a new hold also waits for later commits, but only while some are ov
 });
 
 /** A node that places every hold. During `world.fault`, it voids none, and its responses are replaced. */
-function forgetful() {
+function forgetful(options: Partial<QuorateOptions> = {}) {
   const live = new Set<string>();
-  const world = { fault: null as Responder | null, latencyMs: 0, onPlace: () => {} };
+  const world = {
+    fault: null as Responder | null,
+    commitFault: null as Responder | null,
+    latencyMs: 0,
+    onPlace: () => {},
+  };
   const client = scripted(
     async (one) => {
       const { fault, latencyMs } = world;
@@ -1680,13 +1658,14 @@ function forgetful() {
       if (one.method === 'PUT') live.add(pathname);
       if (one.method === 'PUT' || id !== null) world.onPlace();
       if (fault !== null) return fault(one);
+      if (world.commitFault !== null && pathname.endsWith('/commit')) return world.commitFault(one);
       if (one.method === 'DELETE' || pathname.endsWith('/commit'))
         live.delete(pathname.replace('/commit', ''));
       const json = { value: '0', status: 'held', amount: '1', held: '1' };
       const counters = parts.map((part) => ({ ...json, ...part }));
       return Response.json({ ...json, counters }, { headers: { 'Counter-Outcome': 'counted' } });
     },
-    { nodes: ['http://a'], timeout: 500 },
+    { nodes: ['http://a'], timeout: 500, ...options },
   );
   const fail = () => {
     world.fault = failed('ECONNRESET');
@@ -1765,25 +1744,11 @@ test.serial('voids in the background wait for the end of an outage, and give up 
   await orphan(client);
   const { length } = client.voids();
   await later(sleep(3_000));
-  now += ORPHAN_RETRY_MS;
+  pass(SETTLE_RETRY_MS);
   await later(sleep(2_000));
   const requests = client.sent.length;
   await client.recover();
   t.deepEqual([client.voids().length, client.sent.length], [length, requests]);
-});
-
-test.serial('voids in the background end soon after the token is rejected', async (t) => {
-  const client = forgetful();
-  await orphan(client);
-  const { length } = client.voids();
-  client.world.fault = (one) =>
-    (one.method === 'GET' ? counted : problem(401, 'token-needed', 'unknown'))(one);
-  await later(sleep(2_000));
-  now += REJECTED_ORPHAN_RETRY_MS;
-  const tried = client.voids().length;
-  await later(sleep(3_000));
-  t.true(tried > length);
-  t.is(client.voids().length, tried);
 });
 
 test.serial("one counter's failing voids do not block those of others", async (t) => {
@@ -1793,7 +1758,7 @@ test.serial("one counter's failing voids do not block those of others", async (t
   for (const some of [names.slice(0, MAX_PER_COUNTER), names.slice(MAX_PER_COUNTER)])
     await later(Promise.allSettled(some.map((name) => quorate.withHold(name, 1, {}, () => {}))));
   world.fault = (one) => (one.url.includes('/stuck/') ? rejected : counted)(one);
-  await later(sleep((names.length / MAX_ORPHANS_IN_FLIGHT + 1) * 2_000));
+  await later(sleep((names.length / MAX_SETTLEMENTS_IN_FLIGHT + 1) * 2_000));
   t.true(voids().some(({ url }) => url.includes('/other/')));
   await recover();
   t.false([...live].some((path) => path.includes('/stuck/')));
@@ -1877,7 +1842,6 @@ test.serial('a limited number of jobs wait for a void that hangs, and share it',
   const client = forgetful();
   const { quorate, world, voids } = client;
   await orphan(client);
-  now += REJECTED_ORPHAN_RETRY_MS;
   await later(sleep(2_000));
   world.fault = (one) => (one.method === 'DELETE' ? silent : problem(409, 'out-of-bounds', 'refused'))(one);
   const [from, before, delays] = [now, voids().length, new Set<number>()];
@@ -1905,12 +1869,76 @@ test.serial(
 test.serial('holds that may never have been placed neither displace nor delay one that was', async (t) => {
   const voided: string[] = [];
   const holds = { void: async ({ id }: HoldRef) => void voided.push(id) };
-  const orphans = new Orphans(holds as never, undefined as never, 500);
-  for (let id = 0; id <= MAX_HOLDS_IN_DOUBT; id += 1) orphans.add({ name: 'a', id: `${id}` }, 'inDoubt');
-  orphans.add({ name: 'a', id: 'live' }, 'placed');
+  const settlements = new Settlements(holds as never, undefined as never, 500);
+  for (let id = 0; id <= MAX_SETTLEMENTS; id += 1)
+    settlements.release({ name: 'a', id: `${id}` }, 'in doubt');
+  settlements.release({ name: 'a', id: 'live' }, 'placed');
   await later(sleep(1));
-  t.deepEqual([voided[0], voided.length, orphans.has('a')], ['live', MAX_HOLDS_IN_DOUBT + 1, false]);
+  t.deepEqual([voided[0], voided.length, settlements.has('a')], ['live', MAX_SETTLEMENTS + 1, false]);
 });
+
+/** A client whose job has ended in an outage. */
+async function unbilled(id?: string) {
+  const failures: string[] = [];
+  const client = forgetful({
+    onCommitFailed: ({ name, amount }, { code }) => failures.push(`${name} ${amount} ${code}`),
+  });
+  const job = client.quorate.withHolds(charges('a', 'b'), { id }, ({ report }) => {
+    report(7);
+    client.fail();
+    return 'result';
+  });
+  assert.equal(await later(job), 'result');
+  return { ...client, failures };
+}
+
+test.serial('a commit is retried through an outage of almost an hour, and flush waits for it', async (t) => {
+  for (const id of [undefined, 'job']) {
+    const { quorate, world, live, failures } = await unbilled(id);
+    const flushed = quorate.flush().then(() => live.size);
+    pass(SETTLE_RETRY_MS - 30_000);
+    await later(sleep(2_000));
+    world.fault = null;
+    t.deepEqual([await later(flushed), failures], [0, []]);
+  }
+});
+
+test.serial('a commit is given up after an hour, and the application learns of it once', async (t) => {
+  const { quorate, sent, failures, recover } = await unbilled();
+  const flushed = quorate.flush();
+  pass(SETTLE_RETRY_MS);
+  await later(Promise.all([flushed, sleep(3_000)]));
+  const { length } = sent;
+  await recover();
+  t.deepEqual([failures, sent.length], [['a 7 outcome-unknown', 'b 7 outcome-unknown'], length]);
+});
+
+test.serial('a flush that is aborted gives up the pending commits, and reports them', async (t) => {
+  const { quorate, failures, recover } = await unbilled();
+  const deadline = new AbortController();
+  setTimeout(() => deadline.abort(), 3_000);
+  await later(quorate.flush({ signal: deadline.signal }));
+  t.deepEqual(failures, ['a 7 outcome-unknown', 'b 7 outcome-unknown']);
+  await recover();
+  t.is(await later(quorate.withHold('a', 1, {}, () => 'usable')), 'usable');
+  t.is(failures.length, 2);
+});
+
+slowTest(
+  'if commits fail while holds succeed, new jobs are turned away, and no commit is dropped',
+  async (t) => {
+    const { quorate, world, live } = forgetful();
+    world.commitFault = problem(401, 'token-needed', 'unknown');
+    const job = (at: number) => quorate.withHold(`${at}`, 1, {}, () => {});
+    for (let from = 0; from < MAX_SETTLEMENTS; from += 500)
+      await later(Promise.all(Array.from({ length: 500 }, (_, at) => job(from + at))));
+    await t.throwsAsync(later(job(-1)), { instanceOf: NotCounted, code: 'too-many-calls' });
+    t.is(live.size, MAX_SETTLEMENTS);
+    world.commitFault = null;
+    await later(quorate.flush());
+    t.is(live.size, 0);
+  },
+);
 
 test.serial(
   'a call has read all of its arguments when it returns, so the caller can reuse them',

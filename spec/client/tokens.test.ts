@@ -37,7 +37,7 @@ test('the outcome of a write is unknown if the token is revoked before the retry
   t.is(cluster.received.length, 1);
 });
 
-/** Runs work under a hold, during which the nodes with these indexes reload their token files. */
+/** Runs work under a hold, during which these nodes reload their token files. Returns the value then, and once that is undone. */
 async function workDuringReload(
   t: ExecutionContext,
   reloaded: readonly number[],
@@ -58,22 +58,24 @@ async function workDuringReload(
   await quorate.withHold('shop/a', 5, {}, () => {
     for (const index of reloaded) files[index]?.replace(listOf(rights));
   });
-  return cluster.value('shop/a');
+  const first = cluster.value('shop/a');
+  for (const file of files) file.replace(listOf(RIGHTS));
+  await quorate.flush();
+  return [first, cluster.value('shop/a')];
 }
 
 for (const [code, rights] of Object.entries({
   'token-needed': {},
   'not-allowed': { shop: { read: ['shop/'] } },
 }))
-  test(`finished work is committed unless every node responds with ${code}`, async (t) => {
+  test(`finished work is committed by any node that does not respond with ${code}, now or later`, async (t) => {
     for (const reloaded of [
       [0, 1],
       [0, 2],
       [1, 2],
     ])
-      t.is(await workDuringReload(t, reloaded, rights), 5n);
-    const error = await t.throwsAsync(workDuringReload(t, [0, 1, 2], rights), { code: 'commit-failed' });
-    t.is(((error.cause as Unknown).cause as QuorateError).code, code);
+      t.deepEqual(await workDuringReload(t, reloaded, rights), [5n, 5n]);
+    t.deepEqual(await workDuringReload(t, [0, 1, 2], rights), [0n, 5n]);
   });
 
 test('a write is known not to be applied if no connection was made or the certificate was rejected', async (t) => {

@@ -1,6 +1,6 @@
 /** What each stored backup holds: the requests that its release has served, and what must follow from them after an import. */
 
-/** A request line, its body and its idempotency key. */
+/** A request line, its body and its idempotency key or sequence. */
 export type Request = readonly [line: string, body?: string, key?: string];
 
 export interface Feature {
@@ -298,7 +298,10 @@ export async function reportAt(url: string, path: string): Promise<object[] | nu
 /** Returns the status and the body, as in `200 5`. */
 export async function send(url: string, [line, body, key]: Request): Promise<string> {
   const [method, path] = line.split(' ') as [string, string];
-  const headers = key === undefined ? {} : { 'Idempotency-Key': key };
+  const headers =
+    key === undefined
+      ? {}
+      : { [key.startsWith(`${UUID}/`) ? 'Idempotency-Sequence' : 'Idempotency-Key']: key };
   const response = await fetch(`${url}${path}`, { method, headers, body: body ?? null });
   return `${response.status} ${(await response.text()).trim()}`;
 }

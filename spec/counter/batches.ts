@@ -1,6 +1,6 @@
 /** Builds batches, and runs them through a state as the proposer and the origin would. */
 
-import { parseKey, withKey } from '../../src/api/keys.ts';
+import { parseSequence, plainKey, withKey } from '../../src/api/keys.ts';
 import {
   decodeVerdicts,
   type KeyContext,
@@ -40,9 +40,8 @@ export function opsBatch(origin: string, sequence: number, ...all: BatchedOperat
 
 /** `text` is a plain idempotency key, or a sequence such as `${uuidAt(time, 1)}/2`. */
 export function keyed(operation: AnyOperation, text: string, retention = MAX_RETENTION_MS): KeyedOperation {
-  const name = parseKey(text, retention, Infinity);
-  if (typeof name === 'string') throw new TypeError(`${text} is not a key`);
-  return withKey(operation, name);
+  const sequence = parseSequence(text, Infinity);
+  return withKey(operation, typeof sequence === 'string' ? plainKey(text, retention) : sequence);
 }
 
 /** A proposer's rows of one counter. Tests change its fields directly. */

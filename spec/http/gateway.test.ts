@@ -48,6 +48,31 @@ for (const [option, status] of [
   });
 }
 
+test('a rejection says whether a quota or a rate limit caused it', async (t) => {
+  for (const [options, reason] of [
+    ['limit=1/1m', 'rate-limited'],
+    ['rate=1/7d&burst=1', 'rate-limited'],
+    ['limit=1/hour&limit=9/month', 'rate-limited'],
+    ['limit=1/day', 'quota-exceeded'],
+    ['limit=1/1m&limit=1/30d', 'quota-exceeded'],
+  ] as const) {
+    const { check } = await start(t);
+    await check(options);
+    t.like(JSON.parse((await check(options, { Accept: 'application/json' })).text), { reason }, options);
+  }
+});
+
+test('hold reserves the cost once, until the caller commits or voids it', async (t) => {
+  const { check, port } = await start(t);
+  const hold = async (id: string) => (await check(`limit=3/1m&cost=2&hold=${id}`)).status;
+  t.deepEqual([await hold('a'), await hold('a'), await hold('b')], [200, 200, 429]);
+  await ask(port, 'DELETE', '/counter/api/holds/a');
+  t.deepEqual([await hold('a'), await hold('b')], [429, 200]);
+  t.is((await ask(port, 'POST', '/counter/api/holds/b/commit')).text, '2');
+  for (const options of ['hold=c&cost=0', 'hold=c&request=c', 'hold=$request_id'])
+    t.is((await check(`limit=3/1m&${options}`)).status, 400, options);
+});
+
 test('a limit of 0 rejects every request, without Retry-After', async (t) => {
   const { check } = await start(t);
   t.like(await check('limit=0/1m&unavailable=allow'), { status: 429, headers: { 'retry-after': undefined } });

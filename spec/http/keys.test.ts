@@ -38,18 +38,45 @@ testBothPaths('quotes, trailing whitespace and the X- prefix do not change a key
     t.is((await send('POST /counter/c', '1', headers)).text, '1', JSON.stringify(headers));
 });
 
-testBothPaths(
-  'a UUIDv7 with a number is a sequence, which remembers its last response',
-  async (t, { send }) => {
-    const uuid = uuidAt(START, 7);
-    const add = (key: string) => send('POST /counter/c', '1', keyed(key));
-    t.is((await add(`${uuid}/1`)).text, '1');
-    for (const key of [`${uuid}/12`, `"${uuid}/12"`, `${uuid.toUpperCase()}/12`])
-      t.is((await add(key)).text, '2');
-    t.is((await add(`${uuid}/1`)).headers['quorate-error'], 'key-superseded');
-    t.is((await add(`${uuidAt(START - 3_600_000, 7)}/1`)).headers['quorate-error'], 'key-too-old');
-  },
-);
+const numbered = (text: string | string[]) => ({ 'Idempotency-Sequence': text });
+
+testBothPaths('a sequence remembers its last response', async (t, { send }) => {
+  const uuid = uuidAt(START, 7);
+  const add = (text: string) => send('POST /counter/c', '1', numbered(text));
+  t.is((await add(`${uuid}/1`)).text, '1');
+  for (const text of [`${uuid}/12`, `${uuid}/12 `, `${uuid.toUpperCase()}/12`])
+    t.is((await add(text)).text, '2');
+  t.is((await add(`${uuid}/1`)).headers['quorate-error'], 'key-superseded');
+  t.is((await add(`${uuidAt(START - 3_600_000, 7)}/1`)).headers['quorate-error'], 'key-too-old');
+});
+
+testBothPaths('a key that looks like a sequence is a key', async (t, { send }) => {
+  let total = 0;
+  for (const age of [0, 3 * 3_600_000, -60_000])
+    for (const line of [3, 1, 2]) {
+      total += 10;
+      for (const _attempt of [1, 2])
+        t.is(
+          (await send('POST /counter/c', '10', keyed(`${uuidAt(START - age, 7)}/${line}`))).text,
+          `${total}`,
+        );
+    }
+});
+
+testBothPaths('an invalid sequence gets 400, and changes nothing', async (t, { send }) => {
+  const sequence = `${uuidAt(START, 7)}/1`;
+  for (const headers of [
+    numbered('order-7/1'),
+    numbered(''),
+    numbered([sequence, sequence]),
+    { ...numbered(sequence), ...keyed('a') },
+    { ...numbered(sequence), 'Idempotency-TTL': '1h' },
+  ])
+    t.is((await send('POST /counter/c', '1', headers)).status, 400, JSON.stringify(headers));
+  const all = '{"counters": [{"name": "c", "amount": 1}]}';
+  t.is((await send('POST /counters?all', all, numbered(sequence))).status, 400);
+  t.is((await send('POST /counter/c', '1', numbered(sequence))).text, '1');
+});
 
 testBothPaths(
   "a key is remembered for its Idempotency-TTL, up to the node's retention",
@@ -74,7 +101,6 @@ testBothPaths(
   'an Idempotency-TTL that the node cannot honor is rejected, and the error names the longest that it can',
   async (t, { send }) => {
     const all = '{"counters": [{"name": "c", "amount": 1}]}';
-    const sequence = `${uuidAt(START, 7)}/1`;
     const attempt = async (request: string, body: string, key: string, ttl: string) => {
       const sent = { ...keyed(key), 'Idempotency-TTL': ttl, Accept: 'application/json' };
       const { status, headers, text } = await send(request, body, sent);
@@ -90,12 +116,14 @@ testBothPaths(
       ['POST /counters?all', all],
       ['POST /counters?all&hold=h', all],
     ] as const) {
-      t.is(await attempt(request, body, 'a', '3d'), '400 not-counted 2m', request);
+      // A job's hold may always ask for an hour.
+      const [longest, tooLong] = request.includes('hold') ? ['1h', '61m'] : ['2m', '120001ms'];
+      t.is(await attempt(request, body, 'a', '3d'), `400 not-counted ${longest}`, request);
       // Another node may have a longer retention.
-      t.is(await attempt(request, body, 'a', '120001ms'), '400 unknown 2m', request);
+      t.is(await attempt(request, body, 'a', tooLong), `400 unknown ${longest}`, request);
     }
-    t.is(await attempt('POST /counter/c', '1', sequence, '61m'), '400 not-counted 1h');
-    t.is(await attempt('POST /counter/c', '1', sequence, '1h'), '200 counted undefined');
+    t.regex(await attempt('PUT /counter/c/holds/h', '1', 'a', '1h'), /^200 /);
+    t.regex(await attempt('POST /counter/c/holds/h/commit', '', 'a', '1h'), /^200 /);
     t.is((await send('POST /counter/c', '1', keyed('a'))).text, '2');
   },
   { keyRetention: 120_000 },
@@ -203,10 +231,10 @@ for (const [verdict, status, outcome, type] of [
 
 test('a sequence from the future returns 400 and the cluster time', async (t) => {
   const { port, service } = await serve(t);
-  const headers = { 'Idempotency-Key': `${uuidAt(Date.now() + 60_000, 7)}/1` };
+  const headers = { 'Idempotency-Sequence': `${uuidAt(Date.now() + 60_000, 7)}/1` };
   const answer = await ask(port, 'POST', '/counter/c', { body: '5', headers });
   t.is(answer.status, 400);
-  t.regex(answer.text, /^the Idempotency-Key's timestamp is ahead of this node's clock \(20\d\d-/);
+  t.regex(answer.text, /^the sequence's timestamp is ahead of this node's clock \(20\d\d-/);
   const json = { ...headers, Accept: 'application/json' };
   const problem = JSON.parse((await ask(port, 'POST', '/counter/c', { body: '5', headers: json })).text);
   t.is(problem.type, '/problems/key-ahead');
@@ -219,7 +247,7 @@ test('if the horizon is ahead of the clock, keys are checked against it, and key
   const { port, service } = await serve(t);
   service.run({ type: 'horizon', horizon: keyTime - 1 });
   const send = async (time: number) => {
-    const headers = { 'Idempotency-Key': `${uuidAt(time, 7)}/1`, Accept: 'application/json' };
+    const headers = { 'Idempotency-Sequence': `${uuidAt(time, 7)}/1`, Accept: 'application/json' };
     return JSON.parse((await ask(port, 'POST', '/counter/c', { body: '5', headers })).text);
   };
   const time = new Date(keyTime).toISOString();
@@ -232,7 +260,7 @@ test('a keyed request that was not attempted has outcome unknown, since an earli
   const { port } = await serve(t, {
     intercept: responding(() => ({ type: 'unavailable', reason: 'no majority' })),
   });
-  const headers = { 'Idempotency-Key': now() };
+  const headers = { 'Idempotency-Sequence': now() };
   for (const method of ['POST', 'PUT', 'DELETE']) {
     const answer = await ask(port, method, '/counter/c', { body: '5', headers });
     t.is(answer.status, 503);
@@ -246,7 +274,7 @@ test('a keyed request that was not attempted has outcome unknown, since an earli
     (await ask(port, 'POST', '/counter/c?max=9', { body: '5' })).headers['counter-outcome'],
     'not-counted',
   );
-  const ahead = { 'Idempotency-Key': `${uuidAt(Date.now() + 60_000, 7)}/1` };
+  const ahead = { 'Idempotency-Sequence': `${uuidAt(Date.now() + 60_000, 7)}/1` };
   const rejected = await ask(port, 'POST', '/counter/c', { body: '5', headers: ahead });
   t.is(rejected.headers['counter-outcome'], 'unknown');
 });

@@ -45,7 +45,7 @@ test('a failed line in a batch reports its error without affecting the others', 
 
 test('a batch with an idempotency key merges the lines for each counter into one operation', async (t) => {
   const { port, service } = await serve(t);
-  const headers = { 'Idempotency-Key': `${uuidAt(Date.now(), 1)}/1` };
+  const headers = { 'Idempotency-Sequence': `${uuidAt(Date.now(), 1)}/1` };
   const answer = await ask(port, 'POST', '/counters', { body: 'a 1\nb 2\na 3', headers });
   t.is(answer.text, 'a 4\nb 2\n');
   t.is(service.calls.length, 2);

@@ -450,7 +450,10 @@ function exampleOf({ path, parameters, json }: Operation, isFull: boolean): Sent
   return {
     path: given('path').reduce((filled, { name, example }) => filled.replace(`{${name}}`, example), path),
     query: new URLSearchParams(query).toString(),
-    headers: Object.fromEntries(given('header').map(({ name, example }) => [name, example])),
+    // A sequence has no example, because it contains the time, and replaces the key.
+    headers: Object.fromEntries(
+      given('header').flatMap(({ name, example }) => (example ? [[name, example]] : [])),
+    ),
     ...(body === undefined ? {} : { body }),
   };
 }

@@ -12,7 +12,7 @@ test('a page from an allowed origin may send keys and tokens, and read responses
   t.like(asked, { status: 204, headers: { [ALLOWED]: SHOP } });
   t.is(
     asked.headers['access-control-allow-headers'],
-    'Authorization, Content-Type, Idempotency-Key, Idempotency-TTL',
+    'Authorization, Content-Type, Idempotency-Key, Idempotency-Sequence, Idempotency-TTL',
   );
   t.is(asked.headers['access-control-allow-methods'], 'GET, POST, PUT, DELETE');
   for (const body of ['1', '1', 'x']) {

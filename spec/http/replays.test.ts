@@ -27,7 +27,7 @@ const allOf = (limit: string, second = 'b', amount = 5) =>
 testBothPaths('a retry with other bounds, limits or expiry is a replay', async (t, { json }) => {
   for (const [method, path, headers, state] of [
     ['POST', 'key', KEY, { value: '5' }],
-    ['POST', 'sequence', { 'Idempotency-Key': `${uuidAt(START, 7)}/1` }, { value: '5' }],
+    ['POST', 'sequence', { 'Idempotency-Sequence': `${uuidAt(START, 7)}/1` }, { value: '5' }],
     ['PUT', 'stock/holds/cart', {}, { held: '5' }],
   ] as const) {
     for (const [at, first] of PLANS.entries()) {

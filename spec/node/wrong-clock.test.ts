@@ -111,7 +111,7 @@ test("a node without cluster time doesn't blame a sequence for being ahead of it
   const { options } = starting(20_000);
   const uuid = uuidAt(NOW, 7);
   const { port } = await serve(t, options);
-  const headers = { 'Idempotency-Key': `${uuid}/1`, Accept: 'application/json' };
+  const headers = { 'Idempotency-Sequence': `${uuid}/1`, Accept: 'application/json' };
   const answer = await ask(port, 'POST', '/counter/k', { body: '1', headers });
   t.like(answer, { status: 503, headers: { 'counter-outcome': 'unknown', 'retry-after': '1' } });
   t.is(JSON.parse(answer.text).time, undefined, 'a client would adopt it');

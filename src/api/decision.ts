@@ -4,6 +4,7 @@ import { addWithin, admit, type Bounds, boundsAt, boundsOnly } from '../counter/
 import { type Governed, NO_ASSIGNMENT, underPlan } from '../counter/limits/policy.ts';
 import type { Add } from '../counter/ops/add.ts';
 import { type Value, valueAt } from '../counter/value.ts';
+import { DEFAULT_HOLD_TTL_MS, JOB_RETENTION_MS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import type {
@@ -16,7 +17,7 @@ import type {
   Unavailable,
   Unknown,
 } from './execute.ts';
-import { type KeyName, requestKey, withKey } from './keys.ts';
+import { holdKey, type KeyName, requestKey, withKey } from './keys.ts';
 import { accountRead, logUnknownPlan, planUnknown } from './policies.ts';
 import { admissionFailure, type Charge, explainRejection } from './quotas.ts';
 import { isolated, unavailable } from './reasons.ts';
@@ -41,6 +42,8 @@ export interface GatewayCheck {
   readonly add: Add & Pick<Governed, 'isEnforced'>;
   /** The gateway's request ID, if it sent one. */
   readonly key?: KeyName | null;
+  /** The ID of a hold to place instead of adding. The gateway commits or voids it once it knows the response. */
+  readonly hold?: string | null;
 }
 
 export type Decision<Reply extends Decided = Decided> = Judged<Reply> | Unjudged;
@@ -61,7 +64,7 @@ type Verdict =
   | { readonly type: 'admitted' | 'no plan' }
   | ({ readonly type: 'over limit' } & Pick<
       ReturnType<typeof explainRejection>,
-      'headers' | 'quotas' | 'retryAt'
+      'headers' | 'quotas' | 'retryAt' | 'policies'
     >);
 
 export interface Unjudged {
@@ -102,10 +105,11 @@ export function isQuery({ amount, saturates }: Add): boolean {
 
 /** Calls `done` exactly once, possibly before it returns. */
 export function check(gateway: Gateway, request: GatewayCheck, done: OnDecision): void {
-  const { counter, add, key = null } = request;
+  const { counter, add, key = null, hold = null } = request;
   if (isQuery(add)) return void preview(gateway, request, done);
   const failure = failureIfIsolated(gateway, counter, false);
   if (failure !== null) return void done(failure);
+  if (hold !== null) return void reserve(gateway, request, hold, done);
   const isSpare = key === null || gateway.service.keyUsage < MAX_KEY_USAGE_FOR_GATEWAYS;
   charge(gateway, request, isSpare ? key : { ...key, mustExist: true }, done);
 }
@@ -206,6 +210,32 @@ function charge(gateway: Gateway, request: GatewayCheck, key: KeyName | null, do
   );
 }
 
+function reserve(gateway: Gateway, request: GatewayCheck, id: string, done: OnDecision): void {
+  const { counter, add } = request;
+  const { amount, isEnforced } = add;
+  const hold = {
+    type: 'hold',
+    id,
+    amount,
+    ttl: DEFAULT_HOLD_TTL_MS,
+    scope: 'single',
+    ...boundsOnly(add),
+    isEnforced,
+  } as const;
+  const operations = [withKey(hold, holdKey(id, JOB_RETENTION_MS))];
+  gateway.execute({ type: 'operations', counter, operations }, (result) => {
+    if (result.type !== 'applied') return done(failed(gateway, counter, result));
+    const reply = result.replies[0] as AppliedReply;
+    if (reply.type === 'key error') done(unchecked(gateway, counter, NO_KEY_FOR_HOLD));
+    else if (reply.result.type === 'hold ended' || reply.result.type === 'hold mismatch')
+      done(uncountable(gateway, counter, HOLD_REUSED));
+    else done(charged(gateway, request, reply));
+  });
+}
+
+const NO_KEY_FOR_HOLD = unavailable('--max-keys is reached, and each hold takes a key');
+const HOLD_REUSED = unavailable('the ID of the hold was already used');
+
 function charged<Reply extends Decided>(
   gateway: Gateway,
   { counter, add }: GatewayCheck,
@@ -264,7 +294,8 @@ function verdictOf(
   // A soft limit has charged this request, so the wait is that of the next one.
   const enforced = { ...charge, ...resolved, mode: undefined };
   const next = admit(result.value, charge.amount, enforced, time);
-  if (next.type === 'admitted') return { type: 'over limit', headers: {}, quotas: [], retryAt: null };
+  if (next.type === 'admitted')
+    return { type: 'over limit', headers: {}, quotas: [], retryAt: null, policies: [] };
   return { type: 'over limit', ...explainRejection(enforced, next, time) };
 }
 

@@ -1,4 +1,4 @@
-/** Turns the idempotency keys and hold IDs that clients send into the keys of entries. */
+/** Turns the idempotency keys, sequences and IDs that clients send into the keys of entries. */
 
 import { hash } from 'node:crypto';
 import { ByteWriter } from '../bytes.ts';
@@ -6,7 +6,7 @@ import { DIGEST_LENGTH } from '../counter/entries/digest.ts';
 import { ID_LENGTH, type Key, NAMESPACES } from '../counter/entries/entry.ts';
 import { type AnyOperation, encodeOperation, identityOf, type KeyedOperation } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
-import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';
+import { MAX_SEQUENCE_LEAD_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';
 import { cached } from './cache.ts';
 
 /** A key that isn't attached to a request yet. */
@@ -27,22 +27,24 @@ const parseUuid = cached((uuid) => ({
 }));
 
 /**
- * Parses an idempotency key: `UUIDv7/NUMBER` is a sequence, and any other text of 1 to MAX_KEY_BYTES bytes is a plain key.
+ * Parses a sequence's UUIDv7 and number, joined by a slash.
  *
- * @param text Has one character per byte.
- * @param retention For how many milliseconds a plain key is remembered.
  * @param keyTime See `NodeService.keyTime`. A sequence that was created much later than that is `ahead`.
  */
-export function parseKey(text: string, retention: number, keyTime: number): KeyName | 'bad length' | 'ahead' {
-  if (text.length === 0 || text.length > MAX_KEY_BYTES) return 'bad length';
-  if (text[UUID_LENGTH] !== '/' || !SEQUENCE.test(text)) return plainKey(text, retention);
+export function parseSequence(text: string, keyTime: number): KeyName | 'invalid' | 'ahead' {
+  if (!SEQUENCE.test(text)) return 'invalid';
   const { id, createdAt } = parseUuid(text.slice(0, UUID_LENGTH));
   if (createdAt > keyTime + MAX_SEQUENCE_LEAD_MS) return 'ahead';
   const sequence = { createdAt, number: Number(text.slice(UUID_LENGTH + 1)) };
   return { id, retention: SEQUENCE_RETENTION_MS, sequence };
 }
 
-/** Like `parseKey`, but never a sequence, and without checking the length. */
+/**
+ * An idempotency key, which is opaque. The caller checks its length.
+ *
+ * @param text Has one character per byte.
+ * @param retention For how many milliseconds it is remembered.
+ */
 export function plainKey(text: string, retention: number): KeyName {
   return { id: idOf('key', text), retention, sequence: null };
 }

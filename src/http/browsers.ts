@@ -131,7 +131,8 @@ function hostNameOf(url: string): string {
  */
 const PREFLIGHT = {
   'Access-Control-Allow-Methods': 'GET, POST, PUT, DELETE',
-  'Access-Control-Allow-Headers': 'Authorization, Content-Type, Idempotency-Key, Idempotency-TTL',
+  'Access-Control-Allow-Headers':
+    'Authorization, Content-Type, Idempotency-Key, Idempotency-Sequence, Idempotency-TTL',
   'Access-Control-Max-Age': '600',
 };
 

@@ -1,6 +1,6 @@
 /** The commands that read or write counters. */
 
-import { type KeyName, parseKey, withKey } from '../api/keys.ts';
+import { type KeyName, parseSequence, plainKey, withKey } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
 import { KEY_AHEAD_WITHOUT_TIME } from '../api/reasons.ts';
 import { HIGHEST, LOWEST } from '../counter/limits/bounds.ts';
@@ -179,14 +179,16 @@ const BAD_SEQUENCE =
 function keyIn(options: OptionReader, service: ScriptContext['service']): KeyName {
   const { keyRetention, keyTime } = service;
   const text = options.value();
-  const isSequence = options.isNumberNext;
-  const key = parseKey(isSequence ? `${text}/${options.value()}` : text, keyRetention, keyTime);
+  if (!options.isNumberNext) {
+    if (text.length > 0 && text.length <= MAX_KEY_BYTES) return plainKey(text, keyRetention);
+    throw new CommandError(`ERR an IDMP key must have 1 to ${MAX_KEY_BYTES} bytes`);
+  }
+  const key = parseSequence(`${text}/${options.value()}`, keyTime);
   if (key === 'ahead' && !service.clockStatus().isSynchronized)
     throw new CommandError(`NOREPLICAS ${KEY_AHEAD_WITHOUT_TIME}`);
   if (key === 'ahead')
     throw new CommandError("ERR the timestamp of the IDMP UUIDv7 is ahead of this node's clock");
-  if (isSequence && (key === 'bad length' || key.sequence === null)) throw new CommandError(BAD_SEQUENCE);
-  if (key === 'bad length') throw new CommandError(`ERR an IDMP key must have 1 to ${MAX_KEY_BYTES} bytes`);
+  if (key === 'invalid') throw new CommandError(BAD_SEQUENCE);
   return key;
 }
 

@@ -1,6 +1,6 @@
 /** The calls that the checker makes, and what each outcome promises about the counters. */
-import type { CommitFailed, Hold, Quorate, Unknown, Work } from '../../../client/src/quorate.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Hold, Quorate, Unknown, Work } from '../../../client/src/quorate.ts';
 import type { SeededRandom } from '../../history/random.ts';
 
 /** What a call has left on a counter in the end, in multiples of its unit. */
@@ -13,8 +13,10 @@ const HELD: Effect = 'counted 0, held 2';
 
 /** The bound of all calls. Only the checker's own hold fills it. */
 export const MAX = 10n ** 29n;
-/** No hold expires during a run. */
+/** No hold expires during a run, except those of jobs. */
 const HOLD = { ttl: '1h' };
+/** Jobs take long enough for faults to begin while they run. */
+const MAX_JOB_MS = 600;
 
 export interface Context {
   readonly quorate: Quorate;
@@ -119,43 +121,26 @@ async function holdAll({ quorate, random, shared, unit }: Context): Promise<Clai
 
 async function withHolds({ quorate, random, shared, unit }: Context): Promise<Claim> {
   const [reports, throws, isSingle] = [random.chance(0.7), random.chance(0.5), random.chance(0.5)];
+  const ttl = random.pick(['1s', '1m', '1h']);
   const counters = isSingle ? [shared[0]] : shared;
   let hasRun = false;
-  const work: Work<void> = ({ report }) => {
+  const durationMs = random.below(MAX_JOB_MS);
+  const work: Work<void> = async ({ report }) => {
     hasRun = true;
+    await pause(durationMs);
     if (reports) report(unit);
     if (throws) throw new DOMException('the work was canceled', 'AbortError');
   };
   const last = await ending(
     isSingle
-      ? quorate.withHold(shared[0], 2n * unit, { ...HOLD, max: MAX }, work)
-      : quorate.withHolds(chargesOf(shared, 2n * unit), HOLD, work),
+      ? quorate.withHold(shared[0], 2n * unit, { ttl, max: MAX }, work)
+      : quorate.withHolds(chargesOf(shared, 2n * unit), { ttl }, work),
   );
-  const { outcome, error } = last;
-  if (outcome === 'Unknown' || (outcome === 'AbortError' && !reports))
-    return voidedSoon({ outcome, counters, allowed: [NOTHING] }, unit);
-  if (!hasRun) return claimOf(last, counters, NOTHING, HELD);
-  const allowed: Effect[] = reports ? [COUNTED] : throws ? [NOTHING] : ['counted 2, held 0'];
-  const claim = { outcome, counters, allowed: DEFINITE.includes(outcome) ? [] : allowed };
-  if (outcome !== 'CommitFailed') return claim;
-  const settle = async (client: Quorate) => {
-    for (const pending of (error as CommitFailed).pending) await client.commit(pending, pending.amount);
-    return claim;
-  };
-  return { ...claim, settle };
-}
-
-/** Waits for the voids that the client retries in the background. */
-function voidedSoon(claim: Claim, unit: bigint): Claim {
-  const settle = async (client: Quorate) => {
-    for (const name of claim.counters)
-      await eventually(`the hold of a job on ${name} is voided`, async () => {
-        const { held } = await client.quota(name, { max: MAX });
-        return (held / unit) % 8n === 0n || null;
-      });
-    return claim;
-  };
-  return { ...claim, settle };
+  const { outcome } = last;
+  if (!hasRun) return { outcome, counters, allowed: outcome === 'ok' ? [] : [NOTHING] };
+  // Whatever has failed, a job that has run ends as its function did, and is billed exactly once.
+  const effect: Effect = reports ? COUNTED : throws ? NOTHING : 'counted 2, held 0';
+  return { outcome, counters, allowed: outcome === (throws ? 'AbortError' : 'ok') ? [effect] : [] };
 }
 
 async function setAndDelete({ quorate, random, own, unit }: Context): Promise<Claim> {

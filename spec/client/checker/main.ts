@@ -6,15 +6,16 @@ import { ProcessCluster } from '../../cluster/processes.ts';
 import { integer } from '../../command-line.ts';
 import { nodeFaultOf, runRound } from './round.ts';
 
-const { rounds, seed, client } = new Command('client-checker')
+const { rounds, seed, client, outage } = new Command('client-checker')
   .description(
     'Make random calls to three local nodes under faults, and check every outcome that the client reports.',
   )
   .option('--rounds <count>', 'number of rounds, of a few seconds each', integer(1, 10_000), 100)
   .option('--seed <number>', 'seed of the first round', integer(0, 2_000_000), randomInt(1_000_000))
+  .option('--outage <seconds>', 'time to add to each fault of the nodes', integer(0, 500), 0)
   .option('--client <file>', "another version's client/src/quorate.ts to check")
   .parse()
-  .opts<{ rounds: number; seed: number; client?: string }>();
+  .opts<{ rounds: number; seed: number; outage: number; client?: string }>();
 
 const Client = client === undefined ? undefined : (await import(pathToFileURL(client).href)).Quorate;
 const cluster = await ProcessCluster.start(3);
@@ -25,7 +26,10 @@ for (const signal of ['SIGINT', 'SIGTERM'])
 const counts = new Map<string, number>();
 try {
   for (let next = seed; next < seed + rounds; next += 1) {
-    const { outcomes, violations, batches } = await runRound(cluster, next, Client);
+    const { outcomes, violations, batches } = await runRound(cluster, next, {
+      Client,
+      outageMs: 1_000 * outage,
+    });
     console.log(
       `seed ${next} (${nodeFaultOf(next)}): ${outcomes.length} calls, ${batches} batches, ${violations.length} violations`,
     );

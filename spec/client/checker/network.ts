@@ -18,7 +18,9 @@ const HAS_HOLD = /\/holds\/|hold=/;
 /** From a proxy that doesn't allow the path of batches. */
 const NOT_FOUND = { status: 404 };
 
-const batchIn = ({ body }: RequestInit): { readonly path: string; readonly key?: string }[] =>
+const batchIn = ({
+  body,
+}: RequestInit): { readonly path: string; readonly key?: string; readonly sequence?: string }[] =>
   JSON.parse(String(body)).requests;
 
 /** A proxy can end a broken response as if it were whole. */
@@ -74,9 +76,14 @@ export class Network {
     if (fault === 'delayed') void deliver(pause(random.below(MAX_DELAY_MS)));
     if (fault === 'stuck') void deliver(this.#healed.promise);
     if (random.chance(0.3)) {
-      const requests = batch?.filter(({ key, path }) => key !== undefined || HAS_HOLD.test(path)) ?? [];
+      const requests =
+        batch?.filter(({ key, sequence, path }) => (key ?? sequence) !== undefined || HAS_HOLD.test(path)) ??
+        [];
       if (requests.length > 0) void deliver(this.#healed.promise, JSON.stringify({ requests }));
-      if (new Headers(request.headers).has('Idempotency-Key') || HAS_HOLD.test(String(url)))
+      if (
+        [...new Headers(request.headers).keys()].some((name) => name.startsWith('idempotency-')) ||
+        HAS_HOLD.test(String(url))
+      )
         void deliver(this.#healed.promise);
     }
     if (random.chance(0.3)) return aborted();

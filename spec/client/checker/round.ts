@@ -32,6 +32,7 @@ const GROUPS: readonly {
   { kinds: ['merged add', 'merged add without a key'], faultRate: 0, hasOutage: true },
   { kinds: ['merged add'], faultRate: 0.3, hasOutage: true },
   { kinds: ['hold', 'withHolds'], faultRate: 0.4 },
+  { kinds: ['withHolds'], faultRate: 0 },
   { kinds: KINDS, faultRate: 0.1 },
   { kinds: KINDS, faultRate: 0.4, hasOutage: true },
   { kinds: ['bounded add', 'keyed add'], faultRate: 0.3, hasOutage: true, bursts: 6 },
@@ -53,13 +54,18 @@ export interface Report {
   readonly batches: number;
 }
 
-/** The seed determines the calls and the schedule of faults, but not the timing of the nodes. Use it once per cluster. */
-export async function runRound(cluster: ProcessCluster, seed: number, Client = Quorate): Promise<Report> {
+/** The seed determines the calls and the schedule of faults, but not the timing of the nodes. Use it once per cluster.
+ * `outageMs` is added to the fault of the nodes. */
+export async function runRound(
+  cluster: ProcessCluster,
+  seed: number,
+  { Client = Quorate, outageMs = 0 } = {},
+): Promise<Report> {
   const random = new SeededRandom(seed);
   const fork = () => new SeededRandom(random.below(2 ** 31));
   const nodes = cluster.nodes.map(({ url }) => url);
-  const reliable = new Quorate({ nodes, timeout: 60_000 });
-  const recovered = disturbNodes(cluster, nodeFaultOf(seed), fork());
+  const reliable = new Quorate({ nodes, timeout: 60_000 + outageMs });
+  const recovered = disturbNodes(cluster, nodeFaultOf(seed), fork(), outageMs);
   const groups = GROUPS.map(async ({ kinds, faultRate, hasOutage, bursts, distanceMs }, group) => {
     const network = new Network(fork(), faultRate, distanceMs);
     const timeouts = distanceMs === undefined ? TIMEOUTS : DISTANT_TIMEOUTS;
@@ -86,6 +92,7 @@ export async function runRound(cluster: ProcessCluster, seed: number, Client = Q
       fill(reliable, shared[0], fork()),
     ]);
     await network.heal();
+    await quorate.flush();
     return { ...(await check(reliable, shared, await Promise.all(calls))), batches: network.batches };
   });
   const reports = await Promise.all(groups);
@@ -100,6 +107,7 @@ async function disturbNodes(
   { nodes }: ProcessCluster,
   fault: NodeFault,
   random: SeededRandom,
+  outageMs: number,
 ): Promise<void> {
   if (fault === 'none') return;
   const chosen = random.pick(nodes);
@@ -107,7 +115,7 @@ async function disturbNodes(
   const isKill = fault.startsWith('kill');
   await pause(random.below(CALLING_MS / 2));
   await Promise.all(victims.map((node) => (isKill ? node.stop('SIGKILL') : node.signal('SIGSTOP'))));
-  await pause(random.between(0.5, 2) * TIMEOUTS.timeout);
+  await pause(random.between(0.5, 2) * TIMEOUTS.timeout + outageMs);
   await Promise.all(victims.map((node) => (isKill ? node.start() : node.signal('SIGCONT'))));
   await Promise.all(nodes.map((node) => node.ready()));
 }

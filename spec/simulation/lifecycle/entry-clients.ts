@@ -1,4 +1,4 @@
-import { digestOf, holdKey, type KeyName, parseKey, plainKey, withKey } from '../../../src/api/keys.ts';
+import { digestOf, holdKey, type KeyName, parseSequence, plainKey, withKey } from '../../../src/api/keys.ts';
 import { isSameRequest } from '../../../src/counter/entries/digest.ts';
 import { type Bounds, UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../../src/counter/limits/meters.ts';
@@ -162,7 +162,7 @@ export class EntryClients {
       this.#sequences.push(sequence);
     }
     sequence.number += 1;
-    const key = parseKey(`${sequence.uuid}/${sequence.number}`, DAY_MS, Infinity) as KeyName;
+    const key = parseSequence(`${sequence.uuid}/${sequence.number}`, Infinity) as KeyName;
     this.#send(host, counter, key, this.#operation(counter));
   }
 

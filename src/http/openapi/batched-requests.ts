@@ -15,6 +15,7 @@ const request = fieldsOf(
       ...TEXT,
       description: `The \`Idempotency-Key\`, without quotes: 1 to ${MAX_KEY_BYTES} bytes of UTF-8.`,
     },
+    sequence: { ...TEXT, description: 'The `Idempotency-Sequence`.' },
     retention: { ...DURATION_SCHEMA, description: 'The `Idempotency-TTL`.' },
   },
 );

@@ -33,11 +33,19 @@ const idempotencyKey = {
   description:
     'Makes the request safe to retry: it is applied at most once, and a retry gets the original response, even if ' +
     `that was a rejection. The key is any text of 1 to ${MAX_KEY_BYTES} bytes, optionally in double quotes. The ` +
-    `counter remembers it for ${MAX_RETENTION_MS / 3_600_000} hours, or for the node's \`--key-retention\`. A key of ` +
-    'the form `UUIDv7/NUMBER` is a sequence, which takes the space of one key: wait for each response before you ' +
-    'send the next number, and switch to a new UUID within an hour. `X-Idempotency-Key` is an alias.',
+    `counter remembers it for ${MAX_RETENTION_MS / 3_600_000} hours, or for the node's \`--key-retention\`. ` +
+    '`X-Idempotency-Key` is an alias.',
   schema: { type: 'string', minLength: 1 },
   example: 'order-1234',
+};
+
+const idempotencySequence = {
+  name: 'Idempotency-Sequence',
+  in: 'header',
+  description:
+    'Replaces `Idempotency-Key` with `UUIDv7/NUMBER`. All numbers of a UUID take the space of one key. Wait for each ' +
+    'response before you send a higher number, and switch to a new UUID within an hour.',
+  schema: { type: 'string', minLength: 1 },
 };
 
 export const idempotencyTtl = {
@@ -45,12 +53,12 @@ export const idempotencyTtl = {
   in: 'header',
   description:
     `Asks the cluster to remember the key or the hold for a shorter time, at least \`${spanOf(MIN_RETENTION_MS)}\`. ` +
-    "A duration above the node's `--key-retention` gets 400, and so does one above `1h` for a sequence.",
+    "A duration above the node's `--key-retention` gets 400, but a hold may always ask for `1h`.",
   schema: DURATION_SCHEMA,
   example: '10m',
 };
 
-export const idempotency = [idempotencyKey, idempotencyTtl];
+export const idempotency = [idempotencyKey, idempotencySequence, idempotencyTtl];
 
 export const SLOT = 'a1a1a0-7015d3df-a1';
 const VALUE = {

@@ -36,6 +36,9 @@ const token = {
   example: 'quorate_Yx0Vb',
 };
 
+/** Why a request was rejected, in the `reason` of the problem. */
+export const REASONS = ['quota-exceeded', 'rate-limited', 'blocked', 'no-plan', 'uncountable'] as const;
+
 const DENIED = [
   'Retry-After?',
   'X-Should-Retry?',
@@ -63,6 +66,8 @@ const check = {
           'Counter-TTL-Ms?',
           'Counter-Held?',
           'Counter-Exists?',
+          'Hold-Status?',
+          'Hold-TTL-Ms?',
           'Counter-Unreachable?',
           'Idempotent-Replayed?',
           ...LIMITS,
@@ -71,7 +76,9 @@ const check = {
         // Not always an integer: an unchecked request gets its outcome.
         more: { 'text/plain': { schema: TEXT, example: 'not-counted' } },
         json: { name: 'api/anonymous', value: '5', held: '0', slot: SLOT, applied: '1' },
-        schema: { oneOf: [schema('Value'), object({ outcome: { enum: ['not-counted', 'unknown'] } })] },
+        schema: {
+          anyOf: [schema('Value'), schema('Hold'), object({ outcome: { enum: ['not-counted', 'unknown'] } })],
+        },
       },
     ),
     400: errorResponse(
@@ -88,7 +95,8 @@ const check = {
     ),
     429: errorResponse(
       'rate-limited',
-      'The request is over the limit, is blocked, has no plan, has an invalid ID, or cannot be counted for a reason that the node logs. It is not charged, even under a `soft` policy.',
+      'The request is over the limit, is blocked, has no plan, has an invalid ID, or cannot be counted for a reason that the node logs. It is not charged, even under a `soft` policy. ' +
+        `\`reason\` is one of ${REASONS.map((one) => `\`${one}\``).join(', ')}.`,
       'rate limit exceeded',
       { headers: DENIED },
     ),

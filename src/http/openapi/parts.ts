@@ -600,6 +600,7 @@ export const SCHEMAS = {
       ...VIOLATED,
       ...PLAN,
       rejectedBy: TEXT,
+      reason: { ...TEXT, description: 'With `rate-limited`, why the request was rejected.' },
       replayed: REPLAYED,
       counters: { type: 'array' },
       entries: { type: 'array' },

@@ -18,7 +18,7 @@ import { type HttpResponse, problem, withOutcome } from '../response.ts';
 import type { Call } from '../route.ts';
 import { batchItemOf, countersOf } from './batch-items.ts';
 import { holdResponse } from './holds.ts';
-import { hasKey, keyOf, keyProblem, keyTextOf, rejectedEarlier, replayed, retentionOf } from './keys.ts';
+import { hasKey, holdRetentionOf, keyOf, keyProblem, rejectedEarlier, replayed } from './keys.ts';
 import {
   BOUND_PARAMETERS,
   boundsOf,
@@ -46,7 +46,7 @@ export async function serveAllOrNothing(
   const id = args.get(HOLD_ID);
   if (id === null && args.has(HOLD_TTL)) throw invalid('ttl requires hold, like ?all&hold=cart-7&ttl=60s');
   const holdTtl = id === null ? null : holdTtlOf(args);
-  const key = id === null ? requestKeyOf(headers, service) : holdKey(id, retentionOf(headers, service));
+  const key = id === null ? requestKeyOf(headers, service) : holdKey(id, holdRetentionOf(headers, service));
   const parts = partsOf(counters, service.now);
   const canRetry = id !== null || hasKey(headers);
   for (const { name } of parts) authorize(client, 'add', name);
@@ -66,13 +66,13 @@ export async function serveAllOrNothing(
   );
 }
 
-/** The key is never a sequence, whose next number would replace decisions that a coordinator may still need. */
 function requestKeyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName {
-  const text = keyTextOf(headers);
-  if (text !== null) return plainKey(text, retentionOf(headers, node));
-  // This rejects an Idempotency-TTL without a key.
-  keyOf(headers, node);
-  return plainKey(randomUUID(), Math.min(GENERATED_KEY_RETENTION_MS, node.keyRetention));
+  // Its next number would replace decisions that a coordinator may still need.
+  if (headers['idempotency-sequence'] !== undefined)
+    throw invalid('an all-or-nothing request takes an Idempotency-Key, not an Idempotency-Sequence');
+  return (
+    keyOf(headers, node) ?? plainKey(randomUUID(), Math.min(GENERATED_KEY_RETENTION_MS, node.keyRetention))
+  );
 }
 
 function partsOf(counters: unknown, now: number): Part[] {

@@ -64,21 +64,27 @@ const REQUEST_ID = /^[\w.:+/=@-]+$/;
 const NOT_AN_ID = /^(?:-|(?:x-)?(?:(?:request|correlation|trace|unique|uu)[-_]?)?id)$/i;
 
 /** A constant ID would make every request a replay, so whatever looks like an unexpanded placeholder is rejected. */
-const REQUEST: Parameter<string> = {
-  name: 'request',
-  parse(text) {
+function idParameter(name: string, description: string): Parameter<string> {
+  const parse = (text: string) => {
     if (text.length <= MAX_KEY_BYTES && REQUEST_ID.test(text) && !NOT_AN_ID.test(text)) return text;
     throw invalid(
-      `request must be a unique ID of 1 to ${MAX_KEY_BYTES} letters, digits or "_.:+/=@-", not a placeholder or the name of a header; got ${quote(text)}`,
+      `${name} must be a unique ID of 1 to ${MAX_KEY_BYTES} letters, digits or "_.:+/=@-", not a placeholder or the name of a header; got ${quote(text)}`,
     );
-  },
-  description:
-    'A unique ID that the gateway generates, so that a check counts once even if it is sent to several nodes. The end user must not be able to choose it.',
-  schema: { type: 'string' },
-};
+  };
+  return { name, parse, description, schema: { type: 'string' } };
+}
+
+const REQUEST = idParameter(
+  'request',
+  'A unique ID that the gateway generates, so that a check counts once even if it is sent to several nodes. The end user must not be able to choose it.',
+);
+const HOLD = idParameter(
+  'hold',
+  'Like `request`, but places a hold with this ID for 60 seconds instead of adding, so that the caller can commit or void it. Requires a cost above 0.',
+);
 
 /** The parameters of Quorate-Limit. The other bounds are left out, because they could make a counter permanent. */
-export const OPTIONS = [...LIMIT_PARAMETERS, KEY, ID, ADDRESS, COST, REQUEST, STATUS, UNAVAILABLE];
+export const OPTIONS = [...LIMIT_PARAMETERS, KEY, ID, ADDRESS, COST, REQUEST, HOLD, STATUS, UNAVAILABLE];
 
 const NODE = choice(
   'node',
@@ -108,6 +114,8 @@ export interface GatewayRequest {
   readonly add: Add;
   /** Null without a request ID. */
   readonly key: KeyName | null;
+  /** The ID of the hold to place, or null to add. */
+  readonly hold: string | null;
   /** The status of a rejection. */
   readonly status: number;
   readonly overloadStatus: Readonly<Record<OverloadScope, number>>;
@@ -120,7 +128,7 @@ export function gatewayRequestOf({
   raw: { fields, segments },
   name,
 }: Call): GatewayRequest {
-  const { options, cost, key } = optionsIn(limitHeaderOf(fields));
+  const { options, cost, key, hold } = optionsIn(limitHeaderOf(fields));
   const id = idOf(fields, options);
   const identity = id === '' ? identityOf(fields, options) : null;
   // Decoding the whole name checks its length.
@@ -137,6 +145,7 @@ export function gatewayRequestOf({
     counter: isValid ? counter : null,
     add,
     key,
+    hold,
     status,
     overloadStatus: parseOverload(fields.valuesOf('quorate-overload').join('&')),
     failsOpen: options.get(UNAVAILABLE) === 'allow',
@@ -146,23 +155,24 @@ export function gatewayRequestOf({
 const parseOptions = cached((text) => parseQuery(text, OPTIONS).withFields(EXPIRY, [EXPIRE], []));
 
 /** The values that differ between requests. They are replaced by a constant before the lookup, or they would flush the cache. */
-const PER_REQUEST = /(?<=^|&)(cost|request)=([^&]*)/g;
+const PER_REQUEST = /(?<=^|&)(cost|request|hold)=([^&]*)/g;
 
 function optionsIn(header: string) {
-  let cost: bigint | undefined;
+  let [cost, hold] = [undefined as bigint | undefined, null as string | null];
   const options = parseOptions(
     header.replace(PER_REQUEST, (_, name: string, value: string) => {
       if (name === COST.name) cost = COST.parse(value, name);
+      else if (name === HOLD.name) hold = HOLD.parse(value, name);
       else REQUEST.parse(value, name);
       return `${name}=1`;
     }),
   );
+  cost ??= options.get(COST) ?? 1n;
+  hold ??= options.get(HOLD);
+  if (hold !== null && (cost === 0n || options.has(REQUEST)))
+    throw invalid('hold cannot be combined with request or a cost of 0');
   // The key covers the whole header, because a gateway may check one request again with another cost or limit.
-  return {
-    options,
-    cost: cost ?? options.get(COST) ?? 1n,
-    key: options.has(REQUEST) ? requestKey(header) : null,
-  };
+  return { options, cost, hold, key: options.has(REQUEST) ? requestKey(header) : null };
 }
 
 /** Requiring a custom header also prevents CSRF: a page needs a preflight to send one, and that preflight fails here. */

@@ -19,7 +19,7 @@ import { outcomeOfFailure } from '../../api/outcome.ts';
 import { ALLOWANCE_PERIOD_MS } from '../../limits.ts';
 import { throttled } from '../../observe/throttle.ts';
 import { authorize } from '../authorization.ts';
-import { gatewayDocs } from '../openapi/gateway.ts';
+import { gatewayDocs, type REASONS } from '../openapi/gateway.ts';
 import {
   type HttpResponse,
   NO_HEADERS,
@@ -30,6 +30,7 @@ import {
 } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { type GatewayRequest, gatewayRequestOf, OPTIONS, OVERLOAD_OPTIONS } from './gateway-request.ts';
+import { holdResponse } from './holds.ts';
 import { replayed } from './keys.ts';
 import { addResponse } from './operations.ts';
 import { headroomOf } from './quotas.ts';
@@ -60,8 +61,8 @@ const logsOf = perApp(({ log }) => ({ ...gatewayLogs(log), once: throttled(log, 
 function serve(call: Call, done: Respond): void {
   const { app, client } = call;
   const request = gatewayRequestOf(call);
-  const { counter, add, key } = request;
-  if (counter === null) return void done(denied(request, 'the ID is not valid'));
+  const { counter, add, key, hold } = request;
+  if (counter === null) return void done(denied(request, 'uncountable', 'the ID is not valid'));
   authorize(client, 'add', counter);
   if (request.failsOpen)
     logsOf(app).once('warn', 'deprecated option', {
@@ -75,13 +76,14 @@ function serve(call: Call, done: Respond): void {
     metrics: app.metrics.http,
     logs: logsOf(app),
   };
-  check(gateway, { counter, add: { ...add, isEnforced: true }, key }, (decision) => {
+  check(gateway, { counter, add: { ...add, isEnforced: true }, key, hold }, (decision) => {
     if (decision.type === 'judged') done(judgedResponse(app, counter, request, decision));
     else if (decision.type === 'unchecked') done(unchecked(app, counter, request, decision.failure));
     else
       done(
         denied(
           request,
+          'uncountable',
           'this request cannot be counted',
           'isOverAllowance' in decision.failure ? NEXT_ALLOWANCE : NO_HEADERS,
         ),
@@ -101,7 +103,17 @@ function judgedResponse(
   const rejection = rejectionOf(request, decision);
   if (source.type === 'read') return rejection ?? queryResponse(service, counter, source, decision);
   const reply = source.isReplay ? { ...source, slot: null } : source;
-  const response = rejection ?? withOutcome(addResponse(counter, service, request.add, reply), 'counted');
+  const { add, hold: id } = request;
+  const admitted = () =>
+    id === null
+      ? addResponse(counter, service, add, reply)
+      : holdResponse(
+          { name: counter, id },
+          service,
+          { ...add, type: 'hold', ttl: 0, scope: 'single' },
+          reply,
+        );
+  const response = rejection ?? withOutcome(admitted(), 'counted');
   return source.isReplay ? replayed(response) : response;
 }
 
@@ -124,17 +136,30 @@ function queryResponse(
 }
 
 /** Null if the request is admitted. */
-function rejectionOf(request: GatewayRequest, { verdict }: Judged): HttpResponse | null {
-  if (verdict.type === 'over limit') return denied(request, 'rate limit exceeded', verdict.headers);
-  return verdict.type === 'no plan' ? denied(request, 'no plan allows this request') : null;
+function rejectionOf(request: GatewayRequest, { verdict, bounds }: Judged): HttpResponse | null {
+  if (verdict.type !== 'over limit')
+    return verdict.type === 'no plan' ? denied(request, 'no-plan', 'no plan allows this request') : null;
+  const { quotas, policies, headers } = verdict;
+  const exceeded = quotas.filter(({ policy }) => policies.includes(policy));
+  const isRate =
+    exceeded.length > 0 && exceeded.every(({ policy, length }) => policy === 'rate' || length < MIN_QUOTA_MS);
+  const reason = bounds.terms?.isBlocked ? 'blocked' : isRate ? 'rate-limited' : 'quota-exceeded';
+  return denied(request, reason, 'rate limit exceeded', headers);
 }
 
-function denied({ status }: GatewayRequest, detail: string, headers = NO_HEADERS): HttpResponse {
+/** A limit with a window of at least a day is a quota, and a shorter one is a rate limit. */
+const MIN_QUOTA_MS = 86_400_000;
+
+/** `reason` is for an application that writes its own response. */
+function denied(
+  { status }: GatewayRequest,
+  reason: (typeof REASONS)[number],
+  detail: string,
+  headers = NO_HEADERS,
+): HttpResponse {
   const advice = retryAdvice(1_000 * Number(headers['Retry-After'] ?? Infinity));
-  return {
-    ...problem('rate-limited', detail, { ...headers, ...advice }, { status, title: reasonPhrase(status) }),
-    status,
-  };
+  const members = { status, title: reasonPhrase(status), reason };
+  return { ...problem('rate-limited', detail, { ...headers, ...advice }, members), status };
 }
 
 /** This node could not check the limit. A 503 makes the gateway try another one. */
@@ -145,11 +170,11 @@ function unchecked(
   failure: Unavailable | Unknown,
 ): HttpResponse {
   // Another node may have counted a request with the same ID.
-  const outcome = request.key === null ? outcomeOfFailure(failure) : 'unknown';
+  const outcome = (request.key ?? request.hold) === null ? outcomeOfFailure(failure) : 'unknown';
   const closes = failure.type === 'unavailable' && failure.isIsolated;
   if (request.failsOpen && mayAffectAllNodes(app, failure))
     return looksBlocked(app.service, counter)
-      ? { ...denied(request, 'no plan allows this request'), outcome, closes }
+      ? { ...denied(request, 'blocked', 'no plan allows this request'), outcome, closes }
       : { status: 200, headers: {}, text: outcome, json: { outcome }, outcome, closes };
   if (failure.type === 'unavailable' && failure.isOverloaded) return { ...shed(app, request), outcome };
   const lacksPlan = failure.type === 'unavailable' && failure.policyError === 'plan-unknown';

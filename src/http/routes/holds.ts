@@ -21,7 +21,7 @@ import { type HttpResponse, problem, type Respond, withOutcome } from '../respon
 import { type Call, isWrite, type Route } from '../route.ts';
 import { decodeId } from '../target.ts';
 import { holdListRoute } from './entry-lists.ts';
-import { keyProblem, replayed, retentionOf } from './keys.ts';
+import { holdRetentionOf, keyProblem, replayed } from './keys.ts';
 import { onlyReply } from './operations.ts';
 import {
   BOUND_PARAMETERS,
@@ -143,7 +143,7 @@ function serveHold({ app, client, raw, name }: Call, operation: HoldOperation, d
   const { service } = app;
   const id = decodeId(raw.segments[1] ?? '', 'hold');
   const named = operation.type === 'hold' ? { ...operation, id } : operation;
-  const keyed = withKey(named, holdKey(id, retentionOf(raw.fields.headers, service)));
+  const keyed = withKey(named, holdKey(id, holdRetentionOf(raw.fields.headers, service)));
   const reads = !isWrite(raw.route);
   client.limit(app)({ type: 'operations', counter: name, operations: [keyed] }, (result) => {
     const response =

@@ -1,14 +1,14 @@
 /**
- * Parses the headers Idempotency-Key (draft-ietf-httpapi-idempotency-key-header-08) and Idempotency-TTL, and builds replays
- * and key errors.
+ * Parses the headers Idempotency-Key (draft-ietf-httpapi-idempotency-key-header-08), Idempotency-Sequence and Idempotency-TTL,
+ * and builds replays and key errors.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import { type KeyName, parseKey } from '../../api/keys.ts';
+import { type KeyName, parseSequence, plainKey } from '../../api/keys.ts';
 import { KEY_AHEAD_WITHOUT_TIME } from '../../api/reasons.ts';
 import type { KeyError } from '../../counter/entries/keys.ts';
 import type { ErrorCode } from '../../error-codes.ts';
-import { MAX_KEY_BYTES, MAX_RETENTION_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../limits.ts';
+import { JOB_RETENTION_MS, MAX_KEY_BYTES, MAX_RETENTION_MS, MIN_RETENTION_MS } from '../../limits.ts';
 import { quote } from '../../observe/quote.ts';
 import { millisecondsIn, spanOf } from '../../policy/syntax.ts';
 import { HttpProblem, invalid } from '../errors.ts';
@@ -20,30 +20,37 @@ import { type NodeInfo, RETRY_AFTER } from './values.ts';
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\])*)"$/;
 
 export function hasKey(headers: IncomingHttpHeaders): boolean {
-  return headers['idempotency-key'] !== undefined || headers['x-idempotency-key'] !== undefined;
+  return (
+    headers['idempotency-key'] !== undefined ||
+    headers['idempotency-sequence'] !== undefined ||
+    headers['x-idempotency-key'] !== undefined
+  );
 }
 
-/** The key of a write, or null if it has none. */
+/** The key or the sequence of a write, or null if it has neither. */
 export function keyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName | null {
-  const text = keyTextOf(headers);
-  if (text === null) {
-    if (headers['idempotency-ttl'] === undefined) return null;
-    throw invalid('Idempotency-TTL requires an Idempotency-Key');
+  const [text, sequence] = [keyTextOf(headers), headers['idempotency-sequence']];
+  if (text !== null) {
+    if (sequence === undefined) return plainKey(text, retentionOf(headers, node.keyRetention));
+    throw invalid('Idempotency-Key and Idempotency-Sequence cannot be combined');
   }
+  if (headers['idempotency-ttl'] !== undefined) throw invalid('Idempotency-TTL requires an Idempotency-Key');
+  return sequence === undefined ? null : sequenceOf(withoutTrailingSpace(String(sequence)), node);
+}
+
+function sequenceOf(text: string, node: NodeInfo): KeyName {
   const now = node.keyTime;
-  const found = parseKey(text, node.keyRetention, now);
-  if (typeof found !== 'string') {
-    if (headers['idempotency-ttl'] === undefined) return found;
-    if (found.sequence === null) return { ...found, retention: retentionOf(headers, node) };
-    // A sequence always has the same retention, which honors any shorter one.
-    retentionOf(headers, node, true);
-    return found;
-  }
+  const found = parseSequence(text, now);
+  if (typeof found !== 'string') return found;
+  if (found === 'invalid')
+    throw invalid(
+      `Idempotency-Sequence must be a UUIDv7 and a positive number, like 0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d/1; got ${quote(text)}`,
+    );
   // The node's clock may be the wrong one, and a client that adopted its time would be rejected by all other nodes.
   if (!node.clockStatus().isSynchronized)
     throw new HttpProblem('unavailable', KEY_AHEAD_WITHOUT_TIME, { headers: { 'Retry-After': RETRY_AFTER } });
   const time = new Date(now).toISOString();
-  const detail = `the Idempotency-Key's timestamp is ahead of this node's clock (${time}): check the client's clock`;
+  const detail = `the sequence's timestamp is ahead of this node's clock (${time}): check the client's clock`;
   throw new HttpProblem('key-ahead', `${detail}; this request changed nothing`, {
     members: { time },
     dependsOnNode: true,
@@ -51,7 +58,7 @@ export function keyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName | n
 }
 
 /** The unquoted Idempotency-Key, which has 1 to MAX_KEY_BYTES characters, one per byte. Null if there is none. */
-export function keyTextOf(headers: IncomingHttpHeaders): string | null {
+function keyTextOf(headers: IncomingHttpHeaders): string | null {
   const standard = headers['idempotency-key'];
   const prefixed = headers['x-idempotency-key'];
   if (standard === undefined && prefixed === undefined) return null;
@@ -76,11 +83,15 @@ export function withoutTrailingSpace(field: string): string {
   return field.slice(0, end);
 }
 
-/** For how many milliseconds a key or a hold is remembered. Throws if the node can't honor the request's Idempotency-TTL. */
-export function retentionOf(headers: IncomingHttpHeaders, node: NodeInfo, isSequence = false): number {
-  const longest = isSequence ? SEQUENCE_RETENTION_MS : node.keyRetention;
+/** For how many milliseconds a hold is remembered. A job's hold must outlast the retries of its commit, whatever the node's retention is. */
+export function holdRetentionOf(headers: IncomingHttpHeaders, { keyRetention }: NodeInfo): number {
+  return retentionOf(headers, keyRetention, Math.max(keyRetention, JOB_RETENTION_MS));
+}
+
+/** The request's Idempotency-TTL, or else `fallback`, in milliseconds. Throws if it exceeds `longest`. */
+function retentionOf(headers: IncomingHttpHeaders, fallback: number, longest = fallback): number {
   const field = headers['idempotency-ttl'];
-  if (field === undefined) return longest;
+  if (field === undefined) return fallback;
   const text = withoutTrailingSpace(String(field));
   const retention = millisecondsIn(text);
   if (!(retention >= MIN_RETENTION_MS))
@@ -89,17 +100,16 @@ export function retentionOf(headers: IncomingHttpHeaders, node: NodeInfo, isSequ
     );
   if (retention <= longest) return retention;
   const maxRetention = spanOf(longest).replace(/^1d$/, '24h');
-  const limit = isSequence ? 'the retention of a sequence' : "this node's --key-retention";
-  const detail = `Idempotency-TTL must be at most ${maxRetention}, ${limit}; got ${quote(text)}; this request changed nothing`;
+  const detail = `Idempotency-TTL must be at most ${maxRetention} with this node's --key-retention; got ${quote(text)}; this request changed nothing`;
   // Another node may allow more.
-  const dependsOnNode = !isSequence && retention <= MAX_RETENTION_MS;
+  const dependsOnNode = retention <= MAX_RETENTION_MS;
   throw new HttpProblem('bad-request', detail, { members: { maxRetention }, dependsOnNode });
 }
 
 /** node:http joins repeated headers with a comma, which would make two keys look like a third. */
 export function rejectRepeatedKeys(fields: HeaderFields): void {
   if (!hasKey(fields.headers)) return;
-  for (const name of ['Idempotency-Key', 'X-Idempotency-Key']) {
+  for (const name of ['Idempotency-Key', 'X-Idempotency-Key', 'Idempotency-Sequence']) {
     const { length } = fields.valuesOf(name.toLowerCase());
     if (length > 1) throw invalid(`${name} may be given only once; got ${length}`);
   }
@@ -112,11 +122,8 @@ const problems: Readonly<Record<KeyError, readonly [ErrorCode, string, Headers?]
     'key-reused',
     'this Idempotency-Key was already used for a different request, which may have been applied; this request changed nothing',
   ],
-  superseded: [
-    'key-superseded',
-    `this Idempotency-Key was superseded by a higher sequence number: ${NOT_KNOWN}`,
-  ],
-  'too old': ['key-too-old', `this Idempotency-Key is too old: ${NOT_KNOWN}. Use a new one`],
+  superseded: ['key-superseded', `this sequence has a higher number: ${NOT_KNOWN}`],
+  'too old': ['key-too-old', `this sequence is too old: ${NOT_KNOWN}. Use a new one`],
   'too many keys': [
     'too-many-keys',
     'the cluster stores as many idempotency keys and holds as --max-keys allows; this request changed nothing',

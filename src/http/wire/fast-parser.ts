@@ -32,13 +32,8 @@ class ParsedHeaders implements HeaderFields {
     this.form = form;
   }
 
-  withKey(key: string): ParsedHeaders {
-    return new ParsedHeaders(
-      this.#text,
-      { ...this.headers, 'idempotency-key': key },
-      this.bodyLength,
-      this.form,
-    );
+  with(name: string, value: string): ParsedHeaders {
+    return new ParsedHeaders(this.#text, { ...this.headers, [name]: value }, this.bodyLength, this.form);
   }
 
   valuesOf(name: string): string[] {
@@ -74,13 +69,13 @@ const FOREIGN =
   /^(?:transfer-encoding|content-encoding|expect|proxy-connection|if-[a-z-]+):|^accept:[^\r]*text\/event-stream/im;
 /** The headers that affect the response. node:http and the routes ignore all others too. */
 const MEANINGFUL =
-  /^(host|content-length|connection|accept|authorization|(?:x-)?idempotency-key|idempotency-ttl):[\t ]*([^\r]*)/gim;
+  /^(host|content-length|connection|accept|authorization|(?:x-)?idempotency-key|idempotency-(?:sequence|ttl)):[\t ]*([^\r]*)/gim;
 /** `FOREIGN` and `MEANINGFUL` for a gateway's request, in which all other headers are the end user's. */
 const FOREIGN_IF_FORWARDED = /^(?:transfer-encoding|content-encoding|expect|proxy-connection):/im;
 const FORWARDED = /^(host|content-length|content-type|connection|accept|quorate-token):[\t ]*([^\r]*)/gim;
 /** Requests that may come from a web page are left to node:http, where browsers.ts checks them. */
 const BROWSER_FIELDS = new RegExp(`^(${BROWSER_HEADERS.join('|')}):[\\t ]*([^\\r]*)`, 'gim');
-const KEY_FIELD = /^idempotency-key:[^\r]*/im;
+const KEY_FIELD = /^(idempotency-(?:key|sequence)):[^\r]*/im;
 const KEY = /[!-~][\t -~]*/y;
 const LENGTH = /^[0-9]{1,4}[\t ]*$/;
 const CLOSE = /(?:^|,)[\t ]*close[\t ]*(?:,|$)/i;
@@ -88,11 +83,13 @@ const KEEP_ALIVE = /(?:^|,)[\t ]*keep-alive[\t ]*(?:,|$)/i;
 /** The largest header block that is cached for the next request, in characters. */
 const MAX_CACHED_FIELDS = 1_024;
 
-/** A request's header block, split around the idempotency key, which changes with every request. */
+/** A request's header block, split around the idempotency key or the sequence, which changes with every request. */
 interface KnownHead {
   readonly before: string;
   /** Empty if there is no key. */
   readonly after: string;
+  /** The name of the header between the two, in lowercase. */
+  readonly keyName: string;
   /** Null if requests with these headers are left to node:http. */
   readonly fields: ParsedHeaders | null;
 }
@@ -140,7 +137,8 @@ export class FastParser {
     const key = after === '' ? 0 : text.indexOf('\r', keyAt) - keyAt;
     const bodyAt = keyAt + key + after.length;
     if (known.fields === null || bodyAt - at > MAX_HEADER_BYTES) return null;
-    const fields = key === 0 ? known.fields : known.fields.withKey(text.slice(keyAt, keyAt + key));
+    const fields =
+      key === 0 ? known.fields : known.fields.with(known.keyName, text.slice(keyAt, keyAt + key));
     const { bodyLength, headers } = fields;
     if (route.method === 'GET' && bodyLength > 0) return null;
     const end = bodyAt + bodyLength;
@@ -178,7 +176,7 @@ export class FastParser {
     const { host = '', 'content-length': length = '0', 'content-type': type, accept } = headers;
     if (host === '' || length !== '0' || this.#mayBeRebound(host, block)) return null;
     const form = preferredForm(accept) ?? formOfContent(line.slice(0, line.indexOf(' ')), type);
-    return { before: block, after: '', fields: new ParsedHeaders(block, headers, 0, form) };
+    return { before: block, after: '', keyName: '', fields: new ParsedHeaders(block, headers, 0, form) };
   }
 
   /** Whether a web page may have sent the request through DNS rebinding. */
@@ -202,13 +200,14 @@ function isSame({ before, after }: KnownHead, text: string, at: number): boolean
 
 function cut(text: string): KnownHead {
   const fields = read(text);
-  const value = fields?.headers['idempotency-key'] ?? '';
   const field = KEY_FIELD.exec(text);
+  const keyName = field?.[1]?.toLowerCase() ?? '';
+  const value = fields?.headers[keyName] ?? '';
   const to = field === null ? 0 : field.index + field[0].length;
   const from = to - value.length;
   return value === ''
-    ? { before: text, after: '', fields }
-    : { before: text.slice(0, from), after: text.slice(to), fields };
+    ? { before: text, after: '', keyName, fields }
+    : { before: text.slice(0, from), after: text.slice(to), keyName, fields };
 }
 
 /** Whether the input at `at` is an incomplete request head that may turn out to be for a `FastRoute`. */
