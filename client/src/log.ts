@@ -12,6 +12,9 @@ export function throttledLog(): (kind: string, line: string) => void {
 }
 
 /** Calls one of the application's callbacks, which must not delay or fail the client's own work. */
-export function notify<Args extends unknown[]>(callback: (...args: Args) => unknown, ...args: Args): void {
-  (async () => callback(...args))().catch(console.error);
+export function notify<Args extends unknown[]>(
+  callback: (...args: Args) => unknown,
+  ...args: Args
+): Promise<unknown> {
+  return (async () => callback(...args))().catch(console.error);
 }

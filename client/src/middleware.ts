@@ -6,10 +6,11 @@ import type { Gateway, Verdict } from './gateway.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
 import { Lease, timed } from './lease.ts';
-import { HOLD_TTL_MS, JOB_RETENTION_MS, MAX_DIGITS } from './limits.ts';
+import { ABANDONED_MS, HOLD_TTL_MS, JOB_RETENTION_MS, MAX_DIGITS } from './limits.ts';
 import { notify, throttledLog } from './log.ts';
 import type { Reply } from './reply.ts';
 import { hasBody } from './runtime.ts';
+import type { Settlements } from './settlements.ts';
 import { Job, type JobContext, TOO_MANY_SETTLEMENTS } from './with-holds.ts';
 
 type Awaitable<T> = T | PromiseLike<T>;
@@ -75,13 +76,13 @@ interface NodeRequest {
 interface NodeResponse {
   statusCode: number;
   readonly headersSent: boolean;
-  readonly closed?: boolean;
-  /** With HTTP/2. */
-  readonly stream?: { readonly closed: boolean };
+  readonly errored?: unknown;
+  readonly socket: { readonly destroyed: boolean } | null;
+  readonly req: Pick<NodeResponse, 'socket'>;
   getHeader(name: string): unknown;
   setHeader(name: string, value: string | string[]): unknown;
   end(...args: unknown[]): unknown;
-  once(event: 'close', listener: () => void): unknown;
+  writeHead(...args: unknown[]): unknown;
 }
 
 interface KoaContext extends NodeRequest {
@@ -182,7 +183,7 @@ export class Middleware {
         // `onRejected` or a timeout has responded already.
         if (outgoing.headersSent) return void job?.end(false);
         append(outgoing, headers);
-        if (response === undefined) return settleOnEnd(job, outgoing);
+        if (response === undefined) return settleOnResponse(job, outgoing, this.#jobs.settlements);
         const body = await transfer(response, outgoing);
         outgoing.statusCode = response.status;
         outgoing.end(body);
@@ -201,8 +202,16 @@ export class Middleware {
       const context = given as KoaContext;
       const { headers, response, job } = await decide(context, [given]);
       append(context.res, headers);
-      if (response === undefined) await settled(job, next, () => context.status);
-      else [context.status, context.body] = [response.status, await transfer(response, context.res)];
+      if (response !== undefined) {
+        [context.status, context.body] = [response.status, await transfer(response, context.res)];
+        return;
+      }
+      await next().catch((error: unknown) => {
+        void job?.end(false);
+        throw error;
+      });
+      // Until now, the status was Koa's default of 404.
+      settleOnResponse(job, context.res, this.#jobs.settlements);
     };
   }
 
@@ -217,7 +226,7 @@ export class Middleware {
       const fields = { getHeader: reply.getHeader.bind(reply), setHeader: reply.header.bind(reply) };
       const deliver = async ({ headers, response, job }: Decision) => {
         append(fields, headers);
-        if (response === undefined) return settleOnEnd(job, reply.raw);
+        if (response === undefined) return settleOnResponse(job, reply.raw, this.#jobs.settlements);
         const body = await transfer(response, fields);
         reply.code(response.status);
         reply.send(body);
@@ -298,14 +307,16 @@ type Checked =
   | (Verdict & { readonly job?: Job })
   | { readonly type: 'invalid'; readonly error: QuorateError };
 
-/** A browser sends no body with one, so a request that has a body can't pass as a preflight. */
+const NOT_IN_PREFLIGHTS = ['authorization', 'cookie', 'x-api-key', 'transfer-encoding'];
+
+/** A browser sends one without a body or credentials (Fetch Standard, "CORS-preflight fetch"), so a customer can't use it to get free service. */
 function isPreflight({ method, headers }: Request | NodeRequest): boolean {
   if (method !== 'OPTIONS') return false;
   const get = (name: string) =>
     (typeof headers.get === 'function' ? headers.get(name) : (headers as NodeRequest['headers'])[name]) ??
     null;
-  const hasContent = Number(get('content-length')) > 0 || get('transfer-encoding') !== null;
-  return get('access-control-request-method') !== null && !hasContent;
+  if (Number(get('content-length')) > 0 || NOT_IN_PREFLIGHTS.some((name) => get(name) !== null)) return false;
+  return get('access-control-request-method') !== null;
 }
 
 /** The status of a network error is 0. */
@@ -331,21 +342,35 @@ async function settled<T>(
 }
 
 /**
- * Ends `job` by the status with which the handler responds, even after the caller has hung up, when node:http emits no more events.
- * Returns whether to run the handler.
+ * Ends `job` by the status with which the response begins. After a hang-up, a handler may succeed without ever beginning one, and
+ * node:http may emit no event. So that is polled for, and the status that the handler has set by then counts.
  */
-function settleOnEnd(job: Job | undefined, response: NodeResponse): boolean {
+function settleOnResponse(job: Job | undefined, response: NodeResponse, { abandonable }: Settlements): true {
   if (job === undefined) return true;
-  const settle = () => void job.end(isSuccess(response.statusCode));
-  const { end } = response;
-  response.end = (...args) => {
-    settle();
-    return end.apply(response, args);
+  const settle = () => {
+    clearInterval(timer);
+    abandonable.delete(settleIfGone);
+    // Node.js also gives an error to a pipelined response whose caller has hung up, but that has no socket.
+    void job.end(isSuccess(response.statusCode) && !(response.errored && response.socket));
   };
-  // A handler may drop a request whose caller has gone.
-  const onClose = () => (response.headersSent ? settle() : job.stopExtending());
-  if ((response.stream ?? response).closed) onClose();
-  else response.once('close', onClose);
+  const socket = response.req.socket ?? response.socket;
+  const isGone = () => socket === null || socket.destroyed === true;
+  const settleIfGone = () => isGone() && settle();
+  let wasGone = false;
+  const timer = setInterval(() => {
+    if (wasGone) settle();
+    wasGone = isGone();
+  }, ABANDONED_MS);
+  abandonable.add(settleIfGone);
+  for (const method of ['writeHead', 'end'] as const) {
+    const original = response[method];
+    response[method] = (...args) => {
+      const result = original.apply(response, args);
+      settle();
+      return result;
+    };
+  }
+  if (response.headersSent) settle();
   return true;
 }
 

@@ -484,7 +484,7 @@ export class Quorate {
 
   /**
    * Waits until the holds of all jobs and requests that have ended so far are committed or voided, which takes up to an hour in
-   * an outage. If `signal` aborts first, it gives them up, passes each commit to `onCommitFailed`, and returns. The client stays usable.
+   * an outage. If `signal` aborts first, it gives them up, and waits only for `onCommitFailed`. The client stays usable.
    */
   async flush(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
     await this.#jobs.settlements.flush(signalOf(options));

@@ -35,6 +35,8 @@ interface Settlement {
   /** Set once `flush` waits for it. */
   ended?: Promise<void>;
   onEnd?: () => void;
+  /** The call of `onCommitFailed`. */
+  reported?: Promise<unknown>;
 }
 
 /** Those that were tried last come last. */
@@ -60,6 +62,8 @@ const LAST: Schedule = { dueAt: Infinity };
 
 /** Commits and voids the holds of jobs that have ended, and retries in the background if an outage or an overload is in the way. */
 export class Settlements {
+  /** One for each request that is yet to be answered, which ends its job if the caller has hung up. */
+  readonly abandonable = new Set<() => unknown>();
   readonly #holds: Holds;
   readonly #writes: Writes;
   readonly #timeoutMs: number;
@@ -115,6 +119,7 @@ export class Settlements {
 
   /** Waits for the settlements that are pending now. If `signal` aborts first, it gives them up. */
   async flush(signal: AbortSignal | undefined): Promise<void> {
+    for (const settleIfGone of this.abandonable) settleIfGone();
     const all = [...this.#pending];
     for (const one of all) one.ended ??= new Promise((resolve) => Object.assign(one, { onEnd: resolve }));
     const done = new AbortController();
@@ -126,6 +131,7 @@ export class Settlements {
     await sleep(SETTLE_RETRY_MS + this.#timeoutMs, done.signal);
     signal?.removeEventListener('abort', stop);
     for (const settlement of all) this.#giveUp(settlement);
+    await Promise.all(all.map(({ reported }) => reported));
   }
 
   /**
@@ -207,7 +213,7 @@ export class Settlements {
     if (amount === 0n) return;
     const { name, id, retention } = hold;
     const error = settlement.error ?? new Unknown('the commit had no response yet', id);
-    notify(this.#onCommitFailed, serializable({ name, id, retention, amount }), error);
+    settlement.reported = notify(this.#onCommitFailed, serializable({ name, id, retention, amount }), error);
   }
 
   #end(settlement: Settlement): void {

@@ -90,18 +90,13 @@ export class Job {
     throw new QuorateError('invalid-argument', mistake);
   }
 
-  /** Lets the holds expire, for a job that may never end. If it does, it is still billed. */
-  stopExtending(): void {
+  /** Commits the reports, and for a hold without one, all or nothing. Only the first call has an effect. Never rejects. */
+  async end(hasSucceeded: boolean): Promise<void> {
+    if (this.#settled !== undefined) return;
     for (const lease of this.#leases) {
       lease.watch(null);
       lease.stop();
     }
-  }
-
-  /** Commits the reports, and for a hold without one, all or nothing. Only the first call has an effect. Never rejects. */
-  async end(hasSucceeded: boolean): Promise<void> {
-    if (this.#settled !== undefined) return;
-    this.stopExtending();
     this.#settled = this.#leases.map(({ hold: { name, id, retention, amount } }) => ({
       name,
       id,

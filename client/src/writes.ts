@@ -128,7 +128,8 @@ export class Writes {
   all(counters: readonly string[], target: Omit<Target, 'name' | 'method'>, body: string, since?: number) {
     const headers = { ...target.headers, 'Content-Type': 'application/json' };
     const names = [...new Set(counters)].sort();
-    return this.one({ ...target, name: counters[0] ?? '', names, method: 'POST', headers }, body, since);
+    const name = counters[0] ?? '';
+    return this.one({ ...target, name, names, method: 'POST', headers, isBatchable: true }, body, since);
   }
 
   /** Distinguishes a backlog from an outage after a timeout. Recent writes count too, because a probe can time out at a busy node. */

@@ -1,8 +1,10 @@
 /** Jobs under holds, on three real nodes: all work that was done is billed, and only that. */
+
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { HoldEnded, OutOfBounds, Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
 import { ProcessCluster } from '../cluster/processes.ts';
@@ -84,19 +86,34 @@ test.serial('a script does not exit before its commit is delivered', async (t) =
 test.serial('a job that a queue retries runs once it can, and is billed once', async (t) => {
   const results = new Map<string, string>();
   let calls = 0;
-  const handle = async (id: string) =>
-    results.get(id) ??
-    quorate.withHolds(each(100, 'org:queue', 'member'), {}, async () => {
+  const handle = async (job: string, worker = quorate) => {
+    const id = results.get(job);
+    if (id !== undefined) return void (await worker.commit({ name: 'org:queue', id }, 100, { force: true }));
+    await worker.withHold('org:queue', 100, {}, async ({ id }) => {
       calls += 1;
       if (calls === 1) throw new Error('the model is busy');
-      results.set(id, 'done');
-      return 'done';
+      results.set(job, id);
     });
+  };
   await t.throwsAsync(handle('job-1'), { instanceOf: OutOfBounds });
-  await quorate.grantCredits('org:queue', 'top-up', 100);
+  await quorate.grantCredits('org:queue', 'top-up', 200);
   await t.throwsAsync(handle('job-1'), { message: 'the model is busy' });
-  t.deepEqual([await handle('job-1'), await handle('job-1')], ['done', 'done']);
-  t.deepEqual([calls, await valuesOf('org:queue', 'member')], [2, [100n, 100n]]);
+  for (const _ of [1, 2]) await handle('job-1');
+  t.deepEqual([calls, await valuesOf('org:queue')], [2, [100n]]);
+
+  // This worker dies after it has saved the result, and before its commit leaves.
+  const failed: unknown[] = [];
+  const dying = new Quorate({
+    nodes,
+    timeout: 1_000,
+    fetch: (url, init) => (results.has('job-2') ? Promise.reject(new Error('dead')) : fetch(url, init)),
+    onCommitFailed: (commit) => setImmediate().then(() => failed.push(commit)),
+  });
+  await handle('job-2', dying);
+  await dying.flush({ signal: AbortSignal.abort() });
+  t.is(failed.length, 1, 'flush waits for onCommitFailed');
+  for (const _ of [1, 2]) await handle('job-2');
+  t.deepEqual([calls, await valuesOf('org:queue')], [3, [200n]]);
 });
 
 test.serial('a retry with the ID of a failed attempt says what to do instead', async (t) => {

@@ -1,17 +1,19 @@
 /** The middleware in real frameworks, against three real nodes that require a token. Only the first has the plan `new`. */
 import { hash } from 'node:crypto';
-import { EventEmitter, once } from 'node:events';
+import { EventEmitter, on, once } from 'node:events';
+import { createReadStream } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import type { Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import express from 'express';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
 import Koa from 'koa';
-import { MAX_CALLS } from '../../client/src/limits.ts';
+import { ABANDONED_MS, MAX_CALLS } from '../../client/src/limits.ts';
 import {
   type MiddlewareOptions,
   type Notice,
@@ -267,9 +269,10 @@ for (const framework of Object.keys(FRAMEWORKS)) {
       headers: { Origin: 'https://a.example', 'Access-Control-Request-Method': 'PUT' },
     };
     const statuses = [];
-    for (const more of [preflight, {}, preflight, { method: 'OPTIONS' }])
+    const signedIn = { ...preflight, headers: { ...preflight.headers, Authorization: 'Bearer a' } };
+    for (const more of [preflight, {}, preflight, { method: 'OPTIONS' }, signedIn])
       statuses.push((await app.send(name, more)).status);
-    t.deepEqual([statuses, (await app.send(undefined, preflight)).status], [[200, 200, 200, 429], 200]);
+    t.deepEqual([statuses, (await app.send(undefined, preflight)).status], [[200, 200, 200, 429, 429], 200]);
     skips = true;
     t.deepEqual([await app.statuses(name), await admin.consistentValue(name)], [[200], BigInt(LIMIT)]);
   });
@@ -329,35 +332,81 @@ for (const framework of Object.keys(FRAMEWORKS)) {
     t.deepEqual([await app.statuses(name), app.handled], [[429], sequence.length]);
   });
 
-  if (['Express', 'Koa', 'Fastify'].includes(framework))
-    test.serial(`${framework}: hanging up neither makes a success free nor bills a failure`, async (t) => {
-      const quorate = clientOf();
-      const app = await appOf(t, framework, quorate, { charge: 'on-success' });
-      const billed = (name: string) =>
-        eventually(`the hold on ${name} has ended`, async () => {
-          const { value, held } = await admin.available(name);
-          return held === 0n ? value : null;
-        });
-      for (const [status, value] of [
-        [200, 1n],
-        [500, 0n],
-      ] as const) {
-        const [name, caller] = [`api:early ${framework} ${status}`, new AbortController()];
-        app.body = () => 'too late';
-        app.status = async () => {
-          caller.abort();
-          await once(responses, 'close');
-          return status;
-        };
-        await t.throwsAsync(app.send(name, { signal: caller.signal }), { any: true });
-        t.is(await billed(name), value);
-      }
-      app.status = async () => 200;
-      app.body = () => new ReadableStream({ start: (stream) => stream.enqueue(Buffer.from('never ends')) });
-      await (await app.send(`api:late ${framework}`)).body?.cancel();
-      t.is(await billed(`api:late ${framework}`), 1n);
-    });
+  if (!['Express', 'Koa', 'Fastify'].includes(framework)) continue;
+
+  test.serial(`${framework}: hanging up neither makes a success free nor bills a failure`, async (t) => {
+    const quorate = clientOf();
+    const app = await appOf(t, framework, quorate, { charge: 'on-success' });
+    for (const [status, isStream, value] of [
+      [200, false, 1n],
+      [200, true, 1n],
+      [500, false, 0n],
+      [500, true, 0n],
+    ] as const) {
+      const [name, caller] = [`api:early ${framework} ${status} ${isStream}`, new AbortController()];
+      const handled = Promise.withResolvers<void>();
+      app.body = () => (isStream ? new Blob(['too late']).stream() : 'too late');
+      app.status = async () => {
+        caller.abort();
+        await once(responses, 'close');
+        setImmediate(handled.resolve);
+        return status;
+      };
+      await t.throwsAsync(app.send(name, { signal: caller.signal }), { any: true });
+      await handled.promise;
+      await quorate.flush();
+      t.like(await admin.available(name), { value, held: 0n }, name);
+    }
+  });
+
+  test.serial(`${framework}: a stream is billed when it begins, so a shutdown can't miss it`, async (t) => {
+    const [quorate, name] = [clientOf(), `api:late ${framework}`];
+    const app = await appOf(t, framework, quorate, { charge: 'on-success' });
+    app.body = () => new ReadableStream({ start: (stream) => stream.enqueue(Buffer.from('never ends')) });
+    const { body } = await app.send(name);
+    await quorate.flush();
+    t.like(await admin.available(name), { value: 1n, held: 0n });
+    await body?.cancel();
+  });
 }
+
+test.serial('Koa: a body that fails after the handler has returned costs nothing', async (t) => {
+  const [quorate, name] = [clientOf(), 'api:koa bodies'];
+  const app = Object.assign(new Koa(), { silent: true });
+  app.use(quorate.middleware.koa({ name: () => name, charge: 'on-success', fail: 'closed' }));
+  const bodies = [() => createReadStream(path('missing')), () => ({ value: 1n })];
+  app.use((ctx) => {
+    ctx.body = bodies.pop()?.();
+  });
+  const send = await listening(t, app.listen(0, '127.0.0.1'));
+  t.is((await send()).status, 500);
+  await t.throwsAsync(send());
+  await quorate.flush();
+  t.like(await admin.available(name), { value: 0n, held: 0n });
+});
+
+test.serial('a pipelined request whose caller has gone ends by itself', async (t) => {
+  const [quorate, name] = [clientOf(), 'api:pipelined'];
+  const handled = new EventEmitter();
+  const limited = quorate.middleware.express({ name: () => name, charge: 'on-success', fail: 'closed' });
+  const server = express()
+    .use(limited, (request) => void handled.emit('request', request))
+    .listen(0, '127.0.0.1');
+  await listening(t, server);
+  mock.timers.enable({ apis: ['setInterval'] });
+  t.teardown(() => mock.timers.reset());
+  const requests = on(handled, 'request');
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  socket.write('GET / HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(2));
+  const [{ value }] = [await requests.next(), await requests.next()];
+  mock.timers.tick(10 * ABANDONED_MS);
+  t.like(await admin.available(name), { value: 0n, held: 2n });
+  // Node.js 20 emits no `close` for the second response.
+  socket.end();
+  await once(value?.[0].socket, 'close');
+  mock.timers.tick(2 * ABANDONED_MS);
+  await eventually('both are billed', async () => (await admin.consistentValue(name)) === 2n || null);
+});
 
 test.serial('on-success admits by the same rules as an upfront charge', async (t) => {
   const quorate = clientOf();
