@@ -101,6 +101,11 @@ export class ByteWriter {
     return this.#bytes.toString('latin1', 0, this.#length);
   }
 
+  /** Discards the output after its first `length` bytes. */
+  truncate(length: number): void {
+    this.#length = length;
+  }
+
   /** Writes an integer from 0 to 2^53 - 1. */
   natural(value: number): void {
     // Keep this method short, so that V8 inlines it and uses 32-bit arithmetic.
@@ -158,7 +163,7 @@ export class ByteWriter {
     const whole = digits.length % 2 === 0 ? digits : `0${digits}`;
     const bytes = Buffer.from(value < 0n ? `00${whole}` : whole, 'hex');
     this.natural(2 * bytes.length + 1);
-    this.#copy(bytes);
+    this.raw(bytes);
   }
 
   word(value: number): void {
@@ -243,7 +248,8 @@ export class ByteWriter {
     return true;
   }
 
-  #copy(bytes: Uint8Array): void {
+  /** Writes bytes without their length. */
+  raw(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
     this.#bytes.set(bytes, this.#length);
     this.#length += bytes.length;

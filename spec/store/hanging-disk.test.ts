@@ -34,7 +34,7 @@ test('when the disk hangs, writes fail, reads continue and the store stays locke
   let error: unknown = null;
   while (error === null) {
     slot += 1;
-    const write = writeOf(counterWrite('a', chosen(slot, 10n ** 1_000n)));
+    const write = writeOf(counterWrite('a', chosen(slot, 10n ** 1_000n + BigInt(slot))));
     error = await persist(store, write).then(
       () => null,
       (cause: unknown) => cause,

@@ -7,7 +7,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { NAMES_PER_GENERATION } from '../../src/store/contents.ts';
-import { JOURNAL_BYTES } from '../../src/store/journal.ts';
+import { GROWTH, JOURNAL_BYTES } from '../../src/store/journal.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { type CounterRegister, entryKey, type Store } from '../../src/store/store.ts';
 import { Writer } from '../../src/store/writer.ts';
@@ -31,6 +31,7 @@ import {
   row,
   sharedAt,
   vote,
+  voted,
   writeOf,
 } from './samples.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
@@ -293,6 +294,51 @@ test('a restart replays only the end of a checkpointed generation, and still fin
     const { registers } = reopened.above(chosen(slot, 0n).chosen, null, 100);
     t.is(registers.length, 20 - slot, `above slot ${slot}`);
   }
+});
+
+test('the journal has each state of a voter once', async (t) => {
+  let bytes = 0;
+  const wrote = (_: number, more: number) => {
+    bytes += more;
+  };
+  const options = { directory: await temporaryDirectory(t), durability: 'process', wrote } as const;
+  const store = await openLmdbStore(options);
+  const STATE_BYTES = 10_000;
+  const register = (slot: number, known: number) => voted(slot, known, BigInt(4 * STATE_BYTES));
+  await persist(store, writeOf(counterWrite('a', register(1, 1))));
+  for (let slot = 2; slot <= 10; slot += 1)
+    for (const known of [slot - 1, slot])
+      await persist(store, writeOf(counterWrite('a', register(slot, known))));
+  await store.close();
+  t.is(Math.round(bytes / STATE_BYTES), 10);
+  const reopened = await openLmdbStore(options);
+  t.teardown(() => reopened.close());
+  t.deepEqual(reopened.load('a')?.register, register(10, 10));
+});
+
+test('a restart finds a register whose state is before the replayed end of a checkpointed generation', async (t) => {
+  const checkpoint = Promise.withResolvers<void>();
+  const options = {
+    directory: await temporaryDirectory(t),
+    durability: 'process',
+    journalBytes: 6_000_000 * GROWTH,
+    checkpointed: () => checkpoint.resolve(),
+  } as const;
+  const store = await openLmdbStore(options);
+  const large = (slot: number) => writeOf(counterWrite(`c${slot}`, chosen(slot, 1n << 2_000_000n)));
+  await persist(store, writeOf(counterWrite('a', voted(1, 1))));
+  for (let slot = 2; slot <= 13; slot += 1)
+    await persist(store, slot === 11 ? writeOf(counterWrite('a', voted(slot, 1))) : large(slot));
+  await persist(store, large(14));
+  await checkpoint.promise;
+  await store.close();
+  const reopened = await openLmdbStore(options);
+  t.teardown(() => reopened.close());
+  t.deepEqual(reopened.load('a')?.register, voted(11, 1));
+  t.deepEqual(
+    reopened.above(idOf(10), null, 100).registers.map(({ counter }) => counter),
+    ['a', 'c12', 'c13', 'c14'],
+  );
 });
 
 test.serial('both generations end once a burst has been purged and the store is quiet', async (t) => {

@@ -29,6 +29,7 @@ import {
   persist,
   row,
   sharedAt,
+  voted,
   writeOf,
 } from './samples.ts';
 import { type Draw, record, recordEverything, recorded, SimulatedDisk } from './simulated-disk.ts';
@@ -105,7 +106,19 @@ function shortLivedWrite(before: Store, slot: number, draw: Draw): StoreWrite {
   };
 }
 
+/** Votes, learns that a vote is chosen, or does both, so that most records refer to a state of the one that they replace. */
+function voterWrite(before: Store, slot: number, draw: Draw): StoreWrite {
+  const others = ['a', 'b', 'c'].flatMap((name) => {
+    const { vote, chosen } = before.load(name)?.register ?? {};
+    const [open, known] = [vote?.slot ?? 0, chosen?.slot ?? 0];
+    const next = [voted(slot, known), voted(slot, open), voted(open, open), null][draw(4)];
+    return draw(20) === 0 ? deletion(name) : next ? counterWrite(name, next) : [];
+  });
+  return { ...writeOf(counterWrite('last', chosen(slot)), ...others), shared: sharedAt(slot) };
+}
+
 const WORKLOADS = [
+  { title: 'no state that the journal refers to is lost', next: voterWrite, maxWrites: 24, seeds: SEEDS },
   { title: 'no acknowledged write is lost', next: nextWrite, maxWrites: 10, seeds: SEEDS },
   { title: 'no purged row returns', next: shortLivedWrite, maxWrites: 24, seeds: SEEDS / 2 },
 ].flatMap(({ seeds, ...rest }) => Array.from({ length: seeds }, (_, at) => ({ ...rest, seed: at + 1 })));
@@ -209,7 +222,7 @@ test.serial('a new generation is durable before the previous one is checkpointed
   const total = 10n ** 10_000n;
   // Enough writes for two generations in new files, and two more that reuse them.
   for (let slot = 1; slot <= 12; slot += 1)
-    await persist(store, writeOf(counterWrite('a', chosen(slot, total))));
+    await persist(store, writeOf(counterWrite('a', chosen(slot, total + BigInt(slot)))));
   await store.close();
   // Each checkpoint has three transactions: the totals, the registers and the generation.
   let [begun, durable, transactions] = [0, 0, 0];

@@ -65,6 +65,13 @@ export function chosen(slot: number, total = BigInt(slot)): CounterRegister {
   return { promise: last.ballot, vote: last, chosen: last };
 }
 
+/** A register as a voter has it while `slot` is open, or once that is chosen. Its states are long enough for references. */
+export function voted(slot: number, chosenSlot: number, bits = 2_000n): CounterRegister {
+  const long = (at: number) => vote(at, (1n << bits) + BigInt(at));
+  const last = long(slot);
+  return { promise: last.ballot, vote: last, chosen: slot === chosenSlot ? last : long(chosenSlot) };
+}
+
 export function counterWrite(counter: string, register: CounterRegister): NamedRegister {
   return { counter, register };
 }

@@ -2,8 +2,12 @@
  * What the store holds: LMDB, overlaid with the last two journal generations. This module also defines the journal's
  * transactions. Each starts with the highest vote ID written before it, followed by its mutations: a tag, a key, and
  * the record's content, which is empty for a delete.
+ *
+ * A voter writes each state up to three times: as its vote, as the chosen state, and beside its next vote. So a register's
+ * content may end with a reference, which is the offset and the length of a state in the record that it replaces. That record
+ * is always of the same generation, so recovery needs nothing from LMDB, which a partial checkpoint may have changed.
  */
-import { ByteReader, ByteWriter } from '../bytes.ts';
+import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
 import { decodeVoteId, encodeVoteId } from '../codec/protocol.ts';
 import { ID_LENGTH, isUnfinished } from '../counter/entries/entry.ts';
 import type { EntryRow } from '../counter/entries/recent-entries.ts';
@@ -73,7 +77,11 @@ const [NODE, DICTIONARY, SHARED, TOTALS, GENERATION, UNFINISHED] = [
 /** The tags of mutations. EARLIER marks a record whose due time is earlier than that of the record it replaces. */
 const [REGISTER, EARLIER, PENDING, META, ENTRY, EARLIER_ENTRY] = [0, 1, 2, 3, 4, 5];
 /** This flag is added to the tag of an unfinished hold. */
-const [IS_UNFINISHED, TAGS] = [2, 8];
+const IS_UNFINISHED = 2;
+/** This flag is added to the tag of a register whose content is followed by a reference. */
+const [HAS_REFERENCE, TAGS] = [8, 10];
+/** A shorter state isn't worth a lookup. */
+const MIN_REFERENCED_BYTES = 128;
 
 /** Each name takes about 150 bytes in a memtable, whatever it took in the journal, so names also end a generation. */
 export const NAMES_PER_GENERATION = 240_000;
@@ -104,6 +112,8 @@ const SEGMENT_BYTES = 16_384;
 class Segments {
   /** For each segment, the encoded highest vote ID that was written before it. It is empty if there was none. */
   readonly highest: string[] = [];
+  /** The first segment from which on the memtables have every write. */
+  firstComplete = 0;
   #bytes = Infinity;
 
   /** Reads a transaction's header, and returns the number of its segment. */
@@ -131,6 +141,7 @@ export class Contents {
   readonly #sharedRecords = sharedRecords(this.#dictionary);
   readonly #totalsRecords = totalsRecords(this.#dictionary);
   readonly #writer = new ByteWriter();
+  readonly #resolved = new ByteWriter();
   #shared = INITIAL_SHARED_STATE;
   #totals = NO_TOTALS;
   #segments = { previous: new Segments(), current: new Segments() };
@@ -201,9 +212,13 @@ export class Contents {
     this.#commitAtStartup(this.#checkpointRecords(generation).set(NODE, encoded(nodeRecords, node)));
   }
 
-  /** Applies a transaction that recovery found in the journal. Throws a MalformedError. */
-  replay(transaction: Buffer): void {
-    this.#apply(transaction, [], this.#replayedUnfinished);
+  /**
+   * Applies a transaction that recovery found in the journal. Throws a MalformedError.
+   *
+   * @param isTail Whether only the end of its generation is replayed, because LMDB has all of it.
+   */
+  replay(transaction: Buffer, isTail: boolean): void {
+    this.#apply(transaction, [], this.#replayedUnfinished, isTail);
   }
 
   /** Call this after the replay, before any register is read. */
@@ -405,14 +420,50 @@ export class Contents {
       const due = isDeleted ? NEVER : dueTimeOf(register);
       size += (isDeleted ? 0 : 1) - (found === null ? 0 : 1);
       highest = higherVote<VoteId>(higherVote<VoteId>(highest, register.vote), register.chosen);
+      const tagAt = to.length;
       to.natural(due < before ? EARLIER : REGISTER);
       to.text(counter);
       const start = to.beginBytes();
-      if (!isDeleted) encodeRegister(to, register, due, this.#dictionary);
+      const stateBytes = isDeleted ? 0 : encodeRegister(to, register, due, this.#dictionary);
+      const offset = stateBytes < MIN_REFERENCED_BYTES ? -1 : this.#offsetOfState(counter, stateBytes);
+      if (offset >= 0) to.truncate(to.length - stateBytes);
       to.endBytes(start);
+      if (offset < 0) continue;
+      (to.written[tagAt] as number) += HAS_REFERENCE;
+      to.natural(offset);
+      to.natural(stateBytes);
     }
     const { position, entries, highestStamp } = this.#totals;
     return { position: position + 1, size, highest: highest && voteId(highest), entries, highestStamp };
+  }
+
+  /** Where this generation's record of `counter` has the state that was just encoded, or -1. */
+  #offsetOfState(counter: string, stateBytes: number): number {
+    const record = this.#currentRecord(EncodedKey.ofText(counter));
+    return record === null ? -1 : record.indexOf(this.#writer.written.subarray(-stateBytes));
+  }
+
+  #currentRecord(key: EncodedKey): Buffer | null {
+    const { current } = this.database.registers;
+    const record = current.find(key);
+    if (record === 0) return null;
+    return current.bytes.subarray(
+      current.startOf(record),
+      current.startOf(record) + current.lengthOf(record),
+    );
+  }
+
+  /** Reads a reference, and returns the content that it completes. Null if the replay began after the record that it refers to. */
+  #resolve(from: ByteReader, key: EncodedKey, head: Buffer, isTail: boolean): Buffer | null {
+    const [offset, length] = [from.natural('offset of a state'), from.natural('length of a state')];
+    const record = this.#currentRecord(key);
+    if (record === null && isTail) return null;
+    if (record === null || offset + length > record.length)
+      throw new MalformedError('reference', 'a part of an earlier record', offset + length);
+    const to = this.#resolved.begin();
+    to.raw(head);
+    to.raw(record.subarray(offset, offset + length));
+    return to.written;
   }
 
   /** Like `#putRegisters`, for entries. */
@@ -465,12 +516,13 @@ export class Contents {
   }
 
   /** Keeps `unfinished` up to date, if it is given. */
-  #apply(transaction: Buffer, replaced: Replaced, unfinished: Set<string> | null): void {
+  #apply(transaction: Buffer, replaced: Replaced, unfinished: Set<string> | null, isTail = false): void {
     const { registers, entries, allPending, meta, dueIndex, dueEntries } = this.database;
     const from = new ByteReader(transaction);
     const segment = this.#segments.current.add(from, transaction.length);
     for (let at = 0; !from.isAtEnd; at += 1) {
-      const tag = from.choice(TAGS, 'mutation tag');
+      const flags = from.choice(TAGS, 'mutation tag');
+      const tag = flags % HAS_REFERENCE;
       const key = EncodedKey.ofBytes(transaction, from.skip(from.natural('key'), 'key'), from.position);
       const length = from.natural('content length');
       const start = from.skip(length, 'content');
@@ -482,10 +534,21 @@ export class Contents {
       const index = table === entries ? dueEntries : dueIndex;
       const due = length === 0 ? NEVER : decodeDueTime(from.seek(start));
       from.seek(start + length);
+      const whole =
+        flags < HAS_REFERENCE
+          ? undefined
+          : this.#resolve(from, key, transaction.subarray(start, start + length), isTail);
+      if (whole === null) {
+        // Reads find the record in LMDB, but a scan of the memtables would miss it.
+        this.#segments.current.firstComplete = segment + 1;
+        continue;
+      }
       const dropped = length === 0 ? table.dropPrevious(key) : null;
       let wasUnindexed = dropped !== null && index.dropped(dropped);
       if (dropped === null || table.current.find(key) !== 0) {
-        const row = table.current.set(key, transaction, start, length, segment, replaced[at] === null);
+        const row = whole
+          ? table.current.set(key, whole, 0, whole.length, segment)
+          : table.current.set(key, transaction, start, length, segment, replaced[at] === null);
         wasUnindexed = index.written(row, due, (tag & EARLIER) !== 0) || wasUnindexed;
       }
       const before = replaced[at] ?? NEVER;
@@ -506,10 +569,11 @@ export class Contents {
   }
 
   /** The last segment before which no vote was above `id`, or -1 if there is none. */
-  #segmentOf({ highest }: Segments, id: VoteId | null): number {
+  #segmentOf({ highest, firstComplete }: Segments, id: VoteId | null): number {
     const decoded = (one: string) =>
       one === '' ? null : decodeVoteId(ByteReader.ofLatin1(one), this.#dictionary);
-    return upperBound(highest, id, (one) => compareVotes(decoded(one), id)) - 1;
+    const segment = upperBound(highest, id, (one) => compareVotes(decoded(one), id)) - 1;
+    return segment < firstComplete ? -1 : segment;
   }
 }
 
