@@ -200,29 +200,42 @@ test('a hold that was placed without assign before a counter was protected does 
   }
 });
 
-test('an all-or-nothing request keeps its key at a node that has missed a change to a plan that it lacks', (t) => {
-  const { api, a, c, atC, behindC } = setUp();
+test('an all-or-nothing request keeps its key at a node that lacks the plan', (t) => {
+  const { api, a, c, atC } = setUp();
   c.policies = parsePolicies(FILE.replace('pro:', 'team:'));
-  a.run(assign('paid:a', 'free'));
+  a.run(assign('paid:a', 'pro'));
   api.cluster.settle();
-  behindC(assign('paid:a', 'pro'));
   const request = all('k', part('other', 1n), part('paid:a', 1n));
   t.deepEqual([atC(request), textOf(a.run(request)), atC(request)], ['plan-unknown', 'all', 'all']);
   t.deepEqual(api.counters('other', 'paid:a'), ['1+0', '1+0']);
 });
 
-test('an all-or-nothing request gets the earlier plan if an unknown one is assigned while it runs', (t) => {
-  const { api, a, c, atC } = setUp(({ request, counter, proceed }) => {
-    const isHold = request.type === 'operations' && request.operations[0]?.type === 'hold';
-    if (isHold && counter === 'paid:a') a.execute(assign(counter, 'pro'), () => proceed());
-    else proceed();
-  });
+test('an all-or-nothing request says that it is aborted if its node has also missed the change to that plan', (t) => {
+  const { api, a, c, atC, behindC } = setUp();
   c.policies = parsePolicies(FILE.replace('pro:', 'team:'));
   a.run(assign('paid:a', 'free'));
   api.cluster.settle();
-  t.is(atC(all('k', part('other', 1n), part('paid:a', 1n))), 'all');
-  t.is(atC(all('next', part('other', 1n), part('paid:a', 1n))), 'plan-unknown');
-  t.deepEqual(api.counters('other', 'paid:a'), ['1+0', '1+0']);
+  behindC(assign('paid:a', 'pro'));
+  const request = (key: string) => all(key, part('other', 1n), part('paid:a', 1n));
+  t.deepEqual(
+    [atC(request('k')), textOf(a.run(request('k'))), atC(request('k'))],
+    new Array(3).fill('hold ended'),
+  );
+  t.deepEqual(api.counters('other', 'paid:a'), ['0+0', '0+0']);
+  t.is(textOf(a.run(request('next'))), 'all');
+});
+
+test('an all-or-nothing request under a policy takes two rounds, and no read', (t) => {
+  const sent: string[] = [];
+  const { api, a, c, atC } = setUp(({ request, proceed }) => {
+    if (request.type === 'operations') sent.push(...request.operations.map(({ type }) => type));
+    proceed();
+  });
+  c.policies = POLICIES;
+  for (const name of ['paid:a', 'paid:b']) a.run(assign(name, 'free'));
+  api.cluster.settle();
+  t.is(atC(all('k', part('paid:a', 1n), part('paid:b', 1n))), 'all');
+  t.deepEqual(sent, ['hold', 'hold', 'commit-hold', 'commit-hold']);
 });
 
 test('period-ended uses up no key, sequence or hold ID', (t) => {

@@ -6,6 +6,14 @@ import { ask, serve } from './harness.ts';
 
 const add = (name: string, more = {}) => ({ method: 'POST', path: `/counter/${name}`, body: '1', ...more });
 
+const all = (query: string, more = {}) => ({
+  method: 'POST',
+  path: `/counters?all${query}`,
+  // This is more than the body of any other request in a batch may have.
+  body: `{"counters": [{"name": "é", "amount": 1, "max": 2},${' '.repeat(3_000)}{"name": "f", "amount": 1}]}`,
+  ...more,
+});
+
 /** The lines of the response, in the order of the requests. */
 async function batch(port: number, requests: readonly unknown[], headers = {}) {
   const { text } = await ask(port, 'POST', '/counters/batch', {
@@ -29,6 +37,12 @@ test('a request gets the same response in a batch as alone', async (t) => {
     { method: 'GET', path: '/counter/a%2Fb/quota?limit=2/day' },
     { method: 'PUT', path: '/counter/c/holds/h?max=9', body: '4' },
     { method: 'POST', path: '/counter/c/holds/h/commit' },
+    all('', { key: 'both' }),
+    all('', { key: 'both' }),
+    all('&hold=h&ttl=60s'),
+    all('', { key: 'full' }),
+    all('', { body: '{"counters": [{"name": "é", "amount": 0}]}' }),
+    all('', { body: '[' }),
   ] as { method: string; path: string; body?: string; key?: string }[]) {
     const { method, path, body = '', key } = request;
     const [line] = await batch(together.port, [request]);
@@ -71,6 +85,10 @@ test('an invalid or forbidden request fails alone', async (t) => {
   const { port, service, errors } = await serve(t, { authenticator });
   const cases = [
     [add('other'), 403],
+    [all(''), 403],
+    [all('', { path: '/counters' }), 400],
+    [all('', { body: '{"hold": "h", "counters": [{"name": "shop", "amount": 1}]}' }), 400],
+    [all('', { body: ' '.repeat(65_537) }), 413],
     [{ method: 'DELETE', path: '/counter/shop/plan' }, 403],
     [null, 400],
     [{ path: '/counter/shop' }, 400],

@@ -82,13 +82,6 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
     to: "assigns: { after: () => '' }",
   },
   {
-    name: 'a proposer does not check the assumed history',
-    breaks: 'Protected counters, 2',
-    file: 'counter/register/state.ts',
-    from: 'assumesHistory !== undefined &&',
-    to: 'false &&',
-  },
-  {
     name: 'an assignment does not protect a counter',
     breaks: 'Protected counters, 3',
     file: 'counter/limits/guard.ts',
@@ -154,6 +147,62 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
 ]);
 
 export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
+  {
+    name: 'a proposer does not check the assumed history',
+    breaks: 'Protected counters, 2',
+    file: 'counter/register/state.ts',
+    from: 'assumesHistory !== undefined &&',
+    to: 'false &&',
+    test: ['api/guards.test.ts', 'a node without the policy protects a counter with history'],
+  },
+  {
+    name: 'a period with a hold is sealed',
+    breaks: 'Sealed periods, 1',
+    file: 'counter/register/sealed.ts',
+    from: 'heldIn(holds, one.tag) === 0n &&',
+    to: '',
+    test: ['counter/sealed.test.ts', 'runs with and without'],
+  },
+  {
+    name: 'a period of another calendar stands in',
+    breaks: 'Sealed periods, 1',
+    file: 'counter/register/sealed.ts',
+    from: 'later.id === one.id &&',
+    to: '',
+    test: ['counter/sealed.test.ts', 'runs with and without'],
+  },
+  {
+    name: 'a period is sealed before it is final',
+    breaks: 'Sealed periods, 1',
+    file: 'counter/register/sealed.ts',
+    from: '>= Math.max(finalAt(one), forgottenAt(one))',
+    to: '> one.ends',
+    test: ['counter/sealed.test.ts', 'a hold that reserves nothing'],
+  },
+  {
+    name: 'a sealed period is never dropped',
+    breaks: 'Sealed periods, 2',
+    file: 'counter/register/sealed.ts',
+    from: 'now >= (before.sealed?.dueAt ?? Infinity)',
+    to: 'false',
+    test: ['counter/sealed.test.ts', 'runs with and without'],
+  },
+  {
+    name: 'a change to a closed period leaves the sealed ones alone',
+    breaks: 'Sealed periods, 2',
+    file: 'counter/register/sealed.ts',
+    from: '!after.meters.includes(one) ||',
+    to: '',
+    test: ['counter/sealed.test.ts', 'runs with and without'],
+  },
+  {
+    name: 'a clock that was set back ignores the sealed periods',
+    breaks: 'Sealed periods, 2',
+    file: 'counter/register/sealed.ts',
+    from: ' || (hasEnded(one) && now < one.ends)',
+    to: '',
+    test: ['counter/sealed.test.ts', 'runs with and without'],
+  },
   {
     name: 'finalizing does not wait for the leader',
     breaks: 'Closed periods, 6',

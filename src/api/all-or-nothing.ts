@@ -3,14 +3,15 @@
  * crashes or times out, recovery.ts finishes the request.
  */
 
-import { ADDITION, admit, boundsAt, type Exemptions, NO_EXEMPTIONS } from '../counter/limits/bounds.ts';
-import { type Governed, NO_ASSIGNMENT, type Plan, type Policy, underPlan } from '../counter/limits/policy.ts';
+import { ADDITION, admit, type Exemptions, NO_EXEMPTIONS } from '../counter/limits/bounds.ts';
+import { type Governed, NO_ASSIGNMENT, underPlan } from '../counter/limits/policy.ts';
 import { type Add, int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
 import type { Rejection } from '../counter/result.ts';
 import { isSameValue } from '../counter/value.ts';
 import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
+import { isDenied } from './guards.ts';
 import { digestOfParts } from './keys.ts';
 import { retryTimeOf } from './quotas.ts';
 import { lacksKey, unavailable } from './reasons.ts';
@@ -51,8 +52,6 @@ class Coordinator {
   readonly #done: OnResult;
   readonly #names: readonly string[];
   readonly #digest: string;
-  /** The plans that a linearizable read has found since the request arrived, by counter. */
-  readonly #plans = new Map<string, Plan>();
   /** False while it is certain that no operation of this coordinator was applied or ever will be. */
   #hasStarted = false;
   #unavailable: Unavailable | null = null;
@@ -75,10 +74,10 @@ class Coordinator {
 
   start(): void {
     const doubtful = this.#request.parts.filter(({ name, policy }) => {
-      // An unknown plan must not use up the key, and only a read can tell: this node may have missed a plan change.
-      if (!this.#request.isKeyGenerated) return policy !== undefined;
-      // If it isn't in memory, it may be made up and must not get a record.
-      return (policy !== undefined && this.#view.peek(name) === null) || this.#looksFull(name);
+      // A customer who isn't in memory may be made up, or have an unknown plan.
+      if (policy !== undefined && this.#view.peek(name) === null) return true;
+      // A caller's key stores any other rejection, so a read would save nothing.
+      return this.#request.isKeyGenerated ? this.#looksFull(name) : this.#guess(name) === 'plan unknown';
     });
     if (doubtful.length === 0) this.#attempt();
     else this.#confirmRejection(doubtful);
@@ -98,7 +97,6 @@ class Coordinator {
           if (read?.type === 'applied') {
             const [{ value }, { slot, time }] = [read.result, read];
             const resolved = read.resolved && underPlan(part, read.resolved.plan);
-            if (resolved) this.#plans.set(counter, resolved.plan);
             const result = admit(value, part.amount, resolved ?? part, time, this.#exemptions);
             if (result.type !== 'admitted' && isSameValue(value, result.value))
               rejections.set(counter, { part, resolved, result, slot, time, isReplay: false });
@@ -168,9 +166,17 @@ class Coordinator {
       attempt.finish((replies) => {
         const results = this.#inOrder(replies);
         if (results.length < this.#names.length) done(this.#unfinished(replies, decisions));
-        else done(fate === 'commit' ? committed(decisions, results) : aborted(decisions, results));
+        else if (fate === 'commit') done(committed(decisions, results));
+        else done({ type: 'none', cause: this.#asStored(causeOfAbort(decisions, results)) });
       });
     }
+  }
+
+  /** The key now stores an abort, so not even a node that knows the plan would admit a retry. */
+  #asStored(cause: PartResult): PartResult {
+    if (cause.result.type !== 'plan unknown' || this.#request.isKeyGenerated || isDenied(cause.part, cause))
+      return cause;
+    return { ...cause, result: { ...cause.result, type: 'hold ended' } };
   }
 
   readonly #send: Send<PartResult> = (counter, operation, done) =>
@@ -185,11 +191,7 @@ class Coordinator {
 
   readonly #holdOn = (name: string): PlaceHold => {
     const { key, holdTtl, holdId } = this.#request;
-    const hold = holdOf(
-      withFallback(this.#partOf(name), this.#plans.get(name)),
-      holdTtl ?? key.retention,
-      holdTtl === null,
-    );
+    const hold = holdOf(this.#partOf(name), holdTtl ?? key.retention, holdTtl === null);
     if (holdTtl !== null) return holdId === undefined ? hold : { ...hold, id: holdId };
     return {
       ...hold,
@@ -239,20 +241,6 @@ class Coordinator {
   }
 }
 
-/** If the counter gets an unknown plan while the request is running, the request counts as the earlier of the two. */
-function withFallback(part: Part, earlier: Plan | undefined): Part {
-  const { policy } = part;
-  if (policy === undefined || earlier === undefined) return part;
-  const resolve: Policy['resolve'] = (assignment, now) => {
-    const plan = policy.resolve(assignment, now);
-    return plan.bounds.mode === 'plan unknown'
-      ? { ...plan, name: earlier.name, bounds: boundsAt(earlier.bounds, now) }
-      : plan;
-  };
-  const { name, mode, expiry, billingUnit } = policy;
-  return { ...part, policy: { name, mode, expiry, billingUnit, resolve } };
-}
-
 function holdOf(part: Part, ttl: number, isInternal: boolean): PlaceHold & Governed {
   const { amount, min, max, limits, expiry, warn, policy, guard, isEnforced } = part;
   const scope = isInternal ? 'internal' : 'part';
@@ -285,17 +273,17 @@ function withPlacement(commit: PartResult, placement: PartResult | undefined): P
 }
 
 /** `aborts` can reveal an earlier use of the key on a counter that the first round didn't reach. */
-function aborted(decisions: readonly PartResult[], aborts: readonly PartResult[]): AllOrNothingResult {
+function causeOfAbort(decisions: readonly PartResult[], aborts: readonly PartResult[]): PartResult {
   const unreached = aborts.filter(({ part }) => !decisions.some((one) => one.part === part));
   const reused = [...decisions, ...unreached].find(
     ({ result }) => result.type === 'hold mismatch' || result.hold?.status === 'committed',
   );
   if (reused !== undefined) {
     const result = { ...reused.result, type: 'hold mismatch', retryAt: null } as const;
-    return { type: 'none', cause: { ...reused, result } };
+    return { ...reused, result };
   }
   const rejections = decisions.filter(({ result }) => result.hold?.status === 'rejected');
-  return { type: 'none', cause: longestWait(rejections) };
+  return longestWait(rejections);
 }
 
 function longestWait(rejections: readonly PartResult[]): PartResult {

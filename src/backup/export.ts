@@ -4,6 +4,7 @@ import type { Backup } from '../api/execute.ts';
 import { isShadowName } from '../api/names.ts';
 import { type EntryRow, rowsAbove } from '../counter/entries/recent-entries.ts';
 import { compareNames } from '../counter/name-order.ts';
+import { unsealed } from '../counter/register/sealed.ts';
 import { type CounterState, closedValue, counts, zero } from '../counter/register/state.ts';
 import { ttlFrom, type Value, valueAt } from '../counter/value.ts';
 import { MAX_CLOCK_SKEW_MS } from '../limits.ts';
@@ -96,8 +97,9 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRe
   return incomplete;
 }
 
-/** Ends what the closed time has ended but a clock that shows `now` would not. */
-function closedState(state: CounterState, { shared }: Snapshot, now: number): CounterState {
+/** The state with all its periods. Ends what the closed time has ended but a clock that shows `now` would not. */
+function closedState(stored: CounterState, { shared }: Snapshot, now: number): CounterState {
+  const state = unsealed(stored);
   const value = closedValue(state, shared.acks.closed, now);
   return value === null ? state : { ...state, ...value };
 }

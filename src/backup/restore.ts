@@ -1,4 +1,5 @@
 /** Restores the records of a backup. Each restore is an ordinary operation, so it is safe to retry at any node. */
+
 import { isDeepStrictEqual } from 'node:util';
 import type { AppliedReply, Result } from '../api/execute.ts';
 import { NO_TIME } from '../api/reasons.ts';
@@ -8,6 +9,7 @@ import { isClosed } from '../counter/limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../counter/limits/policy.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { hasData } from '../counter/ops/restore.ts';
+import { unsealed } from '../counter/register/sealed.ts';
 import { valueIn } from '../counter/register/state.ts';
 import { hasTimes, latestTime, type Value, valueAt } from '../counter/value.ts';
 import { labeled, labeledHold, lacksTerms } from './convert.ts';
@@ -102,7 +104,7 @@ async function read({ execute }: Api, counter: string): Promise<Existing | Unset
     return { outcome: 'unavailable', ...(result.reason && { reason: result.reason }) };
   const { state } = result;
   const time = latestTime(state, result.time);
-  return { value: valueAt(valueIn(state), time), assignment: state.assignment, time };
+  return { value: valueAt(valueIn(unsealed(state)), time), assignment: state.assignment, time };
 }
 
 async function apply(

@@ -6,6 +6,7 @@ import { quote } from '../observe/quote.ts';
 import { HttpProblem, rejection } from './errors.ts';
 import type { HttpResponse } from './response.ts';
 import { type FastRoute, PLACEHOLDER, patternOf, type RawRequest, type Route } from './route.ts';
+import { batchedAllRoute } from './routes/batches.ts';
 import { ROUTES } from './routes/table.ts';
 import { isCounterPath, splitTarget } from './target.ts';
 
@@ -49,7 +50,8 @@ export function matchOf(
 }
 
 /** A route of a counter can be in a batch if its handler needs no connection of its own. */
-const BATCHABLE = ROUTES.filter((route) => 'serve' in route)
+const BATCHABLE = [...ROUTES, batchedAllRoute]
+  .filter((route) => 'serve' in route)
   .filter(({ path }) => isCounterPath(path))
   .map((route) => ({ route, pattern: new RegExp(`^${patternOf(route.path, '[^/]+', '[^/]*')}$`) }));
 

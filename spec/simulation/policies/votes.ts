@@ -1,4 +1,5 @@
 /** Checks what the clients of one customer have seen against its chosen states, which are passed in order. */
+
 import { deepStrictEqual } from 'node:assert/strict';
 import { grantKey } from '../../../src/api/keys.ts';
 import { creditsLeft } from '../../../src/counter/accounts/credits.ts';
@@ -12,6 +13,7 @@ import {
 } from '../../../src/counter/entries/entry.ts';
 import { rowsAbove } from '../../../src/counter/entries/recent-entries.ts';
 import { held, heldIn } from '../../../src/counter/holds/hold-groups.ts';
+import { unsealed } from '../../../src/counter/register/sealed.ts';
 import type { BatchNumber, CounterState } from '../../../src/counter/register/state.ts';
 import type { Value } from '../../../src/counter/value.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
@@ -92,7 +94,7 @@ export function checkCredits(
       demand(isSame && 0n <= grant.used && grant.used <= amount, `grant ${id} has paid ${hex(grant.used)}`);
       return grant.used;
     });
-    const credited = sum(state.meters, ({ ledger }) => paidBy('credited', ledger));
+    const credited = sum(unsealed(state).meters, ({ ledger }) => paidBy('credited', ledger));
     demand(used === credited, `the grants have paid ${hex(used)}, but the lines have ${hex(credited)}`);
   }
   for (const { id, amount, expires, taken } of account.grants) {

@@ -7,18 +7,20 @@ import { creditsLeft } from '../../../src/counter/accounts/credits.ts';
 import { longestPeriodOf } from '../../../src/counter/limits/calendar.ts';
 import type { Meter } from '../../../src/counter/limits/meters.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
+import { unsealed } from '../../../src/counter/register/sealed.ts';
 import { type Command, type CounterState, lastAppliedBatch } from '../../../src/counter/register/state.ts';
 import { MAX_CLOSED_PERIODS } from '../../../src/limits.ts';
 import { demand } from '../violation.ts';
 
 /** `after` is `before` with `command` applied at the proposer's time `now`. */
 export function checkTransition(
-  before: CounterState,
+  stored: CounterState,
   command: Command,
-  after: CounterState,
+  next: CounterState,
   now: number,
 ): void {
-  if (after === before) return;
+  if (next === stored) return;
+  const [before, after] = [unsealed(stored), unsealed(next)];
   const operations = command.type === 'ops' ? [...command.operations, ...command.keyed] : [];
   if (command.type === 'ops') {
     const hasHistory =

@@ -3,6 +3,7 @@
 import { isSameRequest } from '../entries/digest.ts';
 import type { Content, Hold } from '../entries/entry.ts';
 import type { EntryOutcome } from '../kind.ts';
+import { UNBOUNDED } from '../limits/bounds.ts';
 import { charged, type Meter, refunded } from '../limits/meters.ts';
 import { type HoldReport, type OperationResult, rejected, withHold } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
@@ -10,9 +11,16 @@ import { type HoldGroup, moved, type Reservation } from './hold-groups.ts';
 
 /** The entry of an ID that was decided before any hold was placed under it, so that a delayed hold loses. */
 export function rejectedHold(digest: string | null): Hold {
-  const bounds = { min: null, max: null, limits: [], expiry: null };
   const unplaced = { ends: 0, generation: 0, group: 0, meters: [], hasRejectedCommit: false };
-  return { type: 'hold', digest, status: 'rejected', amount: 0n, committed: 0n, bounds, ...unplaced };
+  return {
+    type: 'hold',
+    digest,
+    status: 'rejected',
+    amount: 0n,
+    committed: 0n,
+    bounds: UNBOUNDED,
+    ...unplaced,
+  };
 }
 
 /** Whether `content` belongs to the request with `digest`. */
@@ -20,9 +28,10 @@ export function isOwnHold(content: Content, digest: string): content is Hold {
   return content.type === 'hold' && (content.digest === null || isSameRequest(content.digest, digest));
 }
 
-/** The hold without what only recovery and lists need. */
-export function finished({ id: _id, request: _request, placedAt: _placedAt, ...hold }: Hold): Hold {
-  return hold;
+/** The hold without what only its commit, recovery and lists need. Its row stays long after that. */
+export function finished(hold: Hold): Hold {
+  const { id: _id, request: _request, placedAt: _placed, prepaid: _prepaid, admittedAt: _at, ...rest } = hold;
+  return { ...rest, bounds: UNBOUNDED, meters: [] };
 }
 
 /** The group of a live hold, or null if the hold isn't live. No clock decides that, because clocks go back. */

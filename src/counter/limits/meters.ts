@@ -172,8 +172,9 @@ export function meterFor(meters: readonly Meter[], limit: Limit, now: number): M
   const opened = withHistory(empty, limit);
   if (opened.history === undefined) return opened;
   // After a change of zone, a period starts where the last one ended.
-  const last = earlier.findLast((one) => one.id !== opened.id && nextEndsAfter(one, now) >= opened.from);
-  const period = last === undefined ? opened : meter(opened, last.ends, ends, 0n);
+  const others = earlier.filter((one) => one.id !== opened.id && nextEndsAfter(one, now) >= opened.from);
+  const period =
+    others.length === 0 ? opened : meter(opened, Math.max(...others.map((one) => one.ends)), ends, 0n);
   return isPremature(period, now) ? null : period;
 }
 
@@ -216,11 +217,15 @@ export function isClosedPeriod({ history }: Meter): boolean {
   return history !== undefined && history.status !== 'open';
 }
 
+/** By when a period must be final. */
+export function finalAt({ ends, tag }: Meter): number {
+  return ends + FINAL_AFTER_MS + (tag === 0 ? 0 : MAX_HOLD_DELAY_MS);
+}
+
 /** When a meter with history is dropped. Its retention starts once it must be final. It is 0 for any other meter. */
-export function droppedAt({ id, ends, tag, history }: Meter): number {
-  if (history === undefined) return 0;
-  const finalAt = ends + FINAL_AFTER_MS + (tag === 0 ? 0 : MAX_HOLD_DELAY_MS);
-  return finalAt + history.periods * longestPeriodOf(id as Calendar);
+export function droppedAt(one: Meter): number {
+  const { id, history } = one;
+  return history === undefined ? 0 : finalAt(one) + history.periods * longestPeriodOf(id as Calendar);
 }
 
 /** A meter with history as of `now`, or null if it is dropped. */

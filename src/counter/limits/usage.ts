@@ -5,6 +5,7 @@ import { hasLines } from '../accounts/account.ts';
 import { type Split, totalOf } from '../accounts/ledger.ts';
 import { heldIn, heldOnlyIn, holdsAt } from '../holds/hold-groups.ts';
 import type { ClosedTime } from '../register/closed-time.ts';
+import { type SealedValue, unsealed } from '../register/sealed.ts';
 import { type Value, valueWith, visibleValue } from '../value.ts';
 import { type Calendar, longestPeriodOf, periodStart } from './calendar.ts';
 import { isClosed, isClosedPeriod, type Meter, withStatus } from './meters.ts';
@@ -30,11 +31,11 @@ export interface UsagePeriod extends Split {
  * @param finalized The time that was closed and finalized before the value was read. The default shows what finalizing would yield.
  */
 export function usageOf(
-  stored: Value & { readonly era?: number },
+  stored: SealedValue & { readonly era?: number },
   now: number,
   finalized: ClosedTime = { era: Infinity, time: now },
 ): UsagePeriod[] {
-  const { meters, holds } = visibleValue(stored, now);
+  const { meters, holds } = visibleValue(unsealed(stored), now);
   const settledAt = (stored.era ?? 0) > finalized.era ? 0 : Math.min(finalized.time, now - FINAL_AFTER_MS);
   const unsettled = holdsAt(stored.holds, settledAt);
   const periods: UsagePeriod[] = [];
@@ -58,7 +59,7 @@ export function usageOf(
         isFinal: ends <= settledAt && heldIn(unsettled, tag) === 0n,
       });
   }
-  return periods.sort((a, b) => a.end - b.end);
+  return periods.sort((a, b) => a.end - b.end || b.start - a.start);
 }
 
 /** Leaves room for the other periods, and for the meters that one batch can add. */
@@ -71,7 +72,8 @@ const MAX_BILLED_PERIODS = MAX_STORED_METERS - 4 * MAX_CLOSED_PERIODS;
 export function withinMaxPeriods(value: Value): Value {
   const closed = value.meters.filter(isClosedPeriod);
   const unit = ({ id }: Meter) => longestPeriodOf(id as Calendar);
-  closed.sort((a, b) => unit(a) - unit(b) || a.ends - b.ends);
+  // Sealing reorders the periods, so their order must not break a tie.
+  closed.sort((a, b) => unit(a) - unit(b) || a.ends - b.ends || Number(a.used - b.used) || a.tag - b.tag);
   const dropped = new Set([
     ...closed.filter((one) => !hasLines(one)).slice(0, Math.max(0, closed.length - MAX_CLOSED_PERIODS)),
     ...closed.filter(hasLines).slice(0, -MAX_BILLED_PERIODS),

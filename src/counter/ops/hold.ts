@@ -94,7 +94,7 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   const group = groupFor(value.holds, ends, tag);
   if (group === null) return decline(rejected('too many holds', value), operation, input);
   const admitted = admit(value, amount, operation, now, scope === 'internal' ? ADDITION : NO_EXEMPTIONS);
-  // Unlike this, an unknown plan has to abort a part. Its coordinator avoids that wherever a retry could use the key.
+  // Unlike this, an unknown plan has to abort a part.
   if (admitted.type === 'period ended') return { result: admitted };
   if (admitted.type !== 'admitted') return decline(admitted, operation, input);
   const own = heldMeters(admitted, operation, amount, tag);

@@ -2,7 +2,7 @@
  * The binary format of a counter's state. It refers to no table of node IDs, so the proposer encodes a state once, and
  * links and stores only copy the bytes.
  *
- *   state     head, [due time], [assignment], [era], total, [metadata], [recent entries], the sums' records, the batches' records
+ *   state     head, [due time], [assignment], [era], [sealed periods], total, [metadata], [recent entries], the sums' records, the batches' records
  *   sum       tag, origin, batch number, total
  *   batch     tag, origin, batch number, [total before], [metadata before], time, [verdicts]
  *
@@ -40,6 +40,7 @@ const MAX_RECORDS = 4 * MAX_NODES;
 const HAS_ASSIGNMENT = ONE_RECORD * (MAX_RECORDS + 1);
 /** Added to the head. */
 const HAS_ERA = 2 * HAS_ASSIGNMENT;
+const HAS_SEALED = 2 * HAS_ERA;
 /** In a tag, this has no other meaning without HAS_TOTAL_BEFORE. */
 const IS_SKIPPED = HAS_METADATA_BEFORE;
 
@@ -56,7 +57,7 @@ const writer = new ByteWriter();
 
 /** Returns a Latin-1 string, which is cheaper to create and to keep than a Buffer. */
 export function encodeState(state: CounterState): string {
-  const { origins, batches, entries, assignment, era } = state;
+  const { origins, batches, entries, assignment, era, sealed } = state;
   const to = writer.begin();
   const due = deadAt(state);
   const hasMetadata = !isPlain(state);
@@ -66,12 +67,17 @@ export function encodeState(state: CounterState): string {
     flags +
       ONE_RECORD * (origins.size + batches.length) +
       (assignment === NO_ASSIGNMENT ? 0 : HAS_ASSIGNMENT) +
-      (era === 0 ? 0 : HAS_ERA),
+      (era === 0 ? 0 : HAS_ERA) +
+      (sealed === undefined ? 0 : HAS_SEALED),
   );
   // A time and a duration from the wire can add up to more than a natural can hold.
   if (due !== null) to.natural(Math.min(due, Number.MAX_SAFE_INTEGER));
   if (assignment !== NO_ASSIGNMENT) to.text(assignment);
   if (era !== 0) to.natural(era);
+  if (sealed !== undefined) {
+    to.natural(sealed.dueAt);
+    to.bytes(sealed.encoded);
+  }
   to.integer(state.total);
   if (hasMetadata) encodeMetadata(to, state);
   if (entryFlags !== 0) encodeEntries(to, entries);
@@ -168,11 +174,15 @@ let entriesPosition = 0;
  * and its helpers return placeholders.
  */
 function readState(from: ByteReader, builds: boolean): CounterState {
-  const head = from.choice(2 * HAS_ERA, 'state head');
+  const head = from.choice(2 * HAS_SEALED, 'state head');
   if (head & HAS_DUE_TIME) from.natural('due time');
   const assignment =
     head % HAS_ERA < HAS_ASSIGNMENT ? NO_ASSIGNMENT : from.text('assignment', MAX_ASSIGNMENT_BYTES);
-  const era = head < HAS_ERA ? 0 : from.natural('era');
+  const era = head % HAS_SEALED < HAS_ERA ? 0 : from.natural('era');
+  const sealed =
+    head < HAS_SEALED
+      ? undefined
+      : { dueAt: from.natural('due time of a period'), encoded: readOpaque(from, builds, 'sealed periods') };
   const value = readValue(from, builds, (head & HAS_METADATA) !== 0, 'state total');
   entriesPosition = from.position;
   const entries = head & (HAS_FLOOR | HAS_RECENT) ? readEntries(from, builds) : NO_ENTRIES;
@@ -193,13 +203,14 @@ function readState(from: ByteReader, builds: boolean): CounterState {
     const before =
       tag & HAS_TOTAL_BEFORE ? readValue(from, builds, hasMetadata, 'total before a batch') : NOTHING;
     const time = from.natural('time of a batch');
-    const verdicts = tag & HAS_VERDICTS ? readVerdicts(from, builds) : '';
+    const verdicts = tag & HAS_VERDICTS ? readOpaque(from, builds, 'verdicts') : '';
     if (!builds) continue;
     const batch = { origin, number: { incarnation, sequence }, before, time, verdicts };
     const isSkipped = (tag & (HAS_TOTAL_BEFORE | IS_SKIPPED)) === IS_SKIPPED;
     batches = appended<AppliedBatch>(batches, isSkipped ? { ...batch, isSkipped } : batch);
   }
-  return builds ? stateOf(value, origins, entries, batches, assignment, era) : zero;
+  if (!builds) return zero;
+  return stateOf(sealed ? { ...value, sealed } : value, origins, entries, batches, assignment, era);
 }
 
 /** Reads the origin of the record at `index`. */
@@ -220,10 +231,10 @@ function readValue(from: ByteReader, builds: boolean, hasMetadata: boolean, what
   return builds ? { total, exists: true, ttl: null, meters: NOTHING.meters, holds: null } : NOTHING;
 }
 
-/** Only the batch's origin decodes them. */
-function readVerdicts(from: ByteReader, builds: boolean): string {
-  if (builds) return from.bytes('verdicts');
-  from.skip(from.natural('verdicts'), 'verdicts');
+/** Reads bytes that are decoded only where they are used. */
+function readOpaque(from: ByteReader, builds: boolean, what: string): string {
+  if (builds) return from.bytes(what);
+  from.skip(from.natural(what), what);
   return '';
 }
 

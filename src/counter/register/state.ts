@@ -55,6 +55,7 @@ import {
   withEndsUntil,
 } from '../value.ts';
 import { type ClosedTimes, closedFor, currentOf } from './closed-time.ts';
+import { ignoresSealed, type SealedValue, unsealed, withOldPeriodsSealed } from './sealed.ts';
 
 /** The space that totals with more than MAX_OPERATION_DIGITS digits may take in a state. */
 const MAX_LONG_TOTALS_BYTES = 10_540;
@@ -155,7 +156,7 @@ export interface AppliedBatch {
 }
 
 /** The stored value, which may have expired since it was written, and what is needed to detect duplicates. */
-export interface CounterState extends Value {
+export interface CounterState extends SealedValue {
   readonly origins: Origins;
   /** One per origin, oldest first. */
   readonly batches: readonly AppliedBatch[];
@@ -170,14 +171,14 @@ export const NO_ORIGINS = new Origins();
 
 /** Builds every state, so that they all have the same hidden class in V8. */
 export function stateOf(
-  { total, exists, ttl, meters, holds, account }: Value,
+  { total, exists, ttl, meters, holds, account, sealed }: SealedValue,
   origins: Origins,
   entries: RecentEntries,
   batches: readonly AppliedBatch[],
   assignment = NO_ASSIGNMENT,
   era = 0,
 ): CounterState {
-  return { total, exists, ttl, meters, holds, account, origins, entries, batches, assignment, era };
+  return { total, exists, ttl, meters, holds, account, sealed, origins, entries, batches, assignment, era };
 }
 
 /** The state of a counter that was never written, or that was purged. */
@@ -206,6 +207,17 @@ export function includes(state: CounterState, command: Command): boolean {
 /** Applies `command` at the Unix time `context.now`. Returns `state` itself if it already includes the command. */
 export function apply(state: CounterState, command: Command, context: KeyContext): CounterState {
   if (includes(state, command)) return state;
+  const { sealed } = state;
+  if (sealed !== undefined) {
+    const next = applyUnsealed(state, command, context);
+    // Nothing else refers to `next` yet.
+    if (ignoresSealed(state, next, context.now)) return Object.assign(next, { sealed });
+  }
+  return withOldPeriodsSealed(applyUnsealed(unsealed(state), command, context));
+}
+
+/** Applies a command that `state` doesn't include, as if it had no sealed periods. */
+export function applyUnsealed(state: CounterState, command: Command, context: KeyContext): CounterState {
   let next =
     command.type === 'sum' ? applySum(state, command, context) : applyOperations(state, command, context);
   if (next.meters.length > MAX_CLOSED_PERIODS) next = withoutExcessPeriods(next, context);
@@ -459,7 +471,7 @@ export function conflicts(state: CounterState, command: Command, time: number): 
   return optimistic?.reserves(first) === true && optimistic.isOutdated(visibleValue(state, time), first);
 }
 
-/** A copy of the state's value, which can be kept without keeping the whole state in memory. */
+/** A copy of the state's value without its sealed periods, which can be kept without keeping the whole state in memory. */
 export function valueIn({ total, exists, ttl, meters, holds, account }: CounterState): Value {
   return account === undefined
     ? { total, exists, ttl, meters, holds }

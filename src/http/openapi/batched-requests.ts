@@ -23,7 +23,7 @@ const request = fieldsOf(
 export const BATCH_DOCS = {
   operationId: 'batch',
   description:
-    'Serves independent requests for single counters as if each had been sent alone with the same token, in no particular ' +
+    'Serves independent requests for single counters, and all-or-nothing requests, as if each had been sent alone with the same token, in no particular ' +
     'order. Each has its own idempotency key, permission check and response. Watches, lists, details, usage and the ' +
     '`PUT` of a plan or an override cannot be in a batch.',
   requestBody: {

@@ -14,7 +14,7 @@ import { integer } from '../../policy/syntax.ts';
 import { authorize } from '../authorization.ts';
 import { invalid, within } from '../errors.ts';
 import type { Arguments } from '../query.ts';
-import { type HttpResponse, problem, withOutcome } from '../response.ts';
+import { type HttpResponse, problem, type Respond, withOutcome } from '../response.ts';
 import type { Call } from '../route.ts';
 import { batchItemOf, countersOf } from './batch-items.ts';
 import { holdResponse } from './holds.ts';
@@ -35,11 +35,12 @@ import { failureResponse, heldOf, type NodeInfo, operationResponse } from './val
 export const GENERATED_KEY_RETENTION_MS = 300_000;
 
 /** Validates the whole request and checks every permission before it touches any counter. */
-export async function serveAllOrNothing(
+export function serveAllOrNothing(
   { app, client, raw }: Call,
   args: Arguments,
   counters: unknown,
-): Promise<HttpResponse> {
+  done: Respond,
+): void {
   const { service } = app;
   const { headers } = raw.fields;
   if (args.has(EXPIRE)) throw invalid('with all, expire belongs to each counter in the body');
@@ -58,12 +59,11 @@ export async function serveAllOrNothing(
     ...(id !== null && { holdId: id }),
     isKeyGenerated: !canRetry,
   };
-  const result = await new Promise<AllOrNothingResult>((done) => client.limit(app)(request, done));
-  const response = responseOf(result, { id, canRetry }, service);
-  return withOutcome(
-    canRetry && isReplay(result) ? replayed(response) : response,
-    promisedOutcome(result, canRetry),
-  );
+  client.limit(app)(request, (result) => {
+    const response = responseOf(result, { id, canRetry }, service);
+    const outcome = promisedOutcome(result, canRetry);
+    done(withOutcome(canRetry && isReplay(result) ? replayed(response) : response, outcome));
+  });
 }
 
 function requestKeyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName {
