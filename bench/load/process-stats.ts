@@ -99,7 +99,7 @@ export function statOf(pid: number): string[] {
 }
 
 /** These processes and all their descendants. */
-function familyOf(pids: readonly number[]): number[] {
+export function familyOf(pids: readonly number[]): number[] {
   const parents = new Map<number, number>();
   for (const name of readdirSync('/proc')) {
     if (/^\d+$/.test(name)) parents.set(Number(name), Number(statOf(Number(name))[1] ?? 0));

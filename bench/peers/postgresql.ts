@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { chown, readdir, readFile, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import postgres from 'postgres';
@@ -38,17 +39,61 @@ async function unprivileged(): Promise<SpawnOptions> {
   return { uid: Number(user[2]), gid: Number(user[3]) };
 }
 
-function client(port: number): PeerClient {
+/** A daily and a monthly limit, credits, and a row per key. Each step is one function call, and so one transaction. */
+const BILLING = `
+  CREATE TABLE accounts (
+    name text PRIMARY KEY, value bigint DEFAULT 0, held bigint DEFAULT 0, credits bigint DEFAULT 1000,
+    day date DEFAULT current_date, daily bigint DEFAULT 0, monthly bigint DEFAULT 0
+  ) WITH (fillfactor = 50);
+  CREATE TABLE keys (name text, id uuid, amount bigint, is_held boolean, created timestamptz DEFAULT now(), PRIMARY KEY (name, id));
+  CREATE FUNCTION book(who text, counted bigint, reserved bigint) RETURNS void LANGUAGE plpgsql AS $$ BEGIN
+    UPDATE accounts SET value = value + counted, held = held + reserved, day = current_date,
+      daily = counted + CASE WHEN day = current_date THEN daily ELSE 0 END,
+      monthly = counted + CASE WHEN day >= date_trunc('month', current_date) THEN monthly ELSE 0 END
+    WHERE name = who AND greatest(daily, monthly - credits) + held + counted + reserved <= 1000000000;
+    IF NOT FOUND THEN INSERT INTO accounts AS a (name, value, held) VALUES (who, counted, reserved)
+      ON CONFLICT (name) DO UPDATE SET value = a.value + counted, held = a.held + reserved; END IF;
+  END $$;
+  CREATE FUNCTION charge(who text, key uuid, cost bigint, holds boolean) RETURNS void LANGUAGE plpgsql AS $$ BEGIN
+    INSERT INTO keys VALUES (who, key, cost, holds) ON CONFLICT DO NOTHING;
+    IF FOUND THEN PERFORM book(who, CASE WHEN holds THEN 0 ELSE cost END, CASE WHEN holds THEN cost ELSE 0 END); END IF;
+  END $$;
+  CREATE FUNCTION settle(who text, key uuid, cost bigint) RETURNS void LANGUAGE plpgsql AS $$ DECLARE reserved bigint; BEGIN
+    UPDATE keys SET is_held = false WHERE name = who AND id = key AND is_held RETURNING amount INTO reserved;
+    IF FOUND THEN PERFORM book(who, cost, -reserved); END IF;
+  END $$`;
+
+type Sql = ReturnType<typeof connection>;
+type Add = (sql: Sql, name: string, amount: number) => Promise<unknown>;
+
+const increment: Add = async (sql, name, amount) => {
+  const { count } = await sql`UPDATE counters SET value = value + ${amount} WHERE name = ${name}`;
+  if (count > 0) return;
+  await sql`
+    INSERT INTO counters VALUES (${name}, ${amount})
+    ON CONFLICT (name) DO UPDATE SET value = counters.value + excluded.value`;
+};
+
+/** The counterparts of our client's methods. */
+const CALLS = {
+  add: (sql, name, amount) => sql`SELECT charge(${name}, ${randomUUID()}, ${amount}, false)`,
+  async withHold(sql, name, amount) {
+    const id = randomUUID();
+    await sql`SELECT charge(${name}, ${id}, ${amount}, true)`;
+    await sql`SELECT settle(${name}, ${id}, ${amount})`;
+  },
+  async withHolds(sql, name, amount) {
+    const [id, member] = [randomUUID(), `member:${name}`];
+    await sql`SELECT charge(${name}, ${id}, ${amount}, true), charge(${member}, ${id}, ${amount}, true)`;
+    await sql`SELECT settle(${name}, ${id}, ${amount}), settle(${member}, ${id}, ${amount})`;
+  },
+} satisfies Record<string, Add>;
+
+function client(port: number, add: Add): PeerClient {
   // The library names a statement by its text, and prepares it once per connection.
   const sql = connection(port);
   return {
-    async add(counter, amount) {
-      const { count } = await sql`UPDATE counters SET value = value + ${amount} WHERE name = ${counter}`;
-      if (count > 0) return;
-      await sql`
-        INSERT INTO counters VALUES (${counter}, ${amount})
-        ON CONFLICT (name) DO UPDATE SET value = counters.value + excluded.value`;
-    },
+    add: (counter, amount) => add(sql, counter, amount),
     async read(counter) {
       const [row] = await sql<{ value: string }[]>`SELECT value FROM counters WHERE name = ${counter}`;
       return BigInt(row?.value ?? 0);
@@ -61,14 +106,15 @@ async function sumAt(port: number, prefix: string): Promise<bigint> {
   const sql = connection(port);
   try {
     const [row] = await sql<{ sum: string | null }[]>`
-      SELECT sum(value) FROM counters WHERE starts_with(name, ${prefix})`;
+      SELECT sum(value) FROM (TABLE counters UNION ALL SELECT name, value FROM accounts) AS every
+      WHERE starts_with(name, ${prefix})`;
     return BigInt(row?.sum ?? 0);
   } finally {
     await sql.end();
   }
 }
 
-async function start(directory: string): Promise<SummingPeer> {
+async function start(directory: string, add: Add): Promise<SummingPeer> {
   const path = await program();
   if (path === null) throw new Error('PostgreSQL is not installed');
   // The tools are next to the real binary, not next to a symlink to it.
@@ -130,12 +176,13 @@ async function start(directory: string): Promise<SummingPeer> {
       });
       // Leave free space in each page for HOT updates, which do not touch the index.
       await sql`CREATE TABLE counters (name text PRIMARY KEY, value bigint NOT NULL) WITH (fillfactor = 50)`;
+      await sql.unsafe(BILLING);
     } finally {
       await sql.end();
     }
     return {
       pids: servers.pids,
-      connect: async () => client(port),
+      connect: async () => client(port, add),
       sum: (prefix) => sumAt(port, prefix),
       stop: () => servers.stop(),
     };
@@ -147,5 +194,10 @@ export const postgresql: Peer<SummingPeer> = {
   guarantees:
     'Flushed to disk on the primary and 1 of 2 standbys; reads go to the primary; if it fails, unavailable until a standby is promoted.',
   version: async () => versionOf(await program()),
-  start,
+  start: (directory) => start(directory, increment),
 };
+
+/** PostgreSQL as a ledger, where an increment does what this method of our client does. */
+export function billingPostgresql(call: keyof typeof CALLS): Peer<SummingPeer> {
+  return { ...postgresql, start: (directory) => start(directory, CALLS[call]) };
+}

@@ -11,27 +11,36 @@ import { forEach, MAX } from '../load/requests.ts';
 import { RespClient } from '../peers/resp.ts';
 import type { Driver, Subject } from './row.ts';
 
-/** Imports the last `count` months for every counter. */
-export function closePeriods(count: number) {
-  const today = new Date();
-  const startOf = (month: number) => Date.UTC(today.getUTCFullYear(), today.getUTCMonth() - count + month);
-  const limits = Array.from({ length: count }, (_, month) => ({
-    calendar: 'month/1/UTC',
-    used: '1000',
-    startedAt: startOf(month),
-    resetsAt: startOf(month + 1),
-    history: { periods: count, status: 'ended' },
-  }));
-  return ({ running, keys }: Subject) =>
-    forEach(running, keys.size, async (client, at) => {
-      const counters = [{ name: keys.name(at), value: '0', limits }];
-      await succeed(client.post('/import', JSON.stringify({ counters })));
-    });
-}
+const DAY = 86_400_000;
 
-export function grantCredits({ running, keys }: Subject): Promise<void> {
+/** Gives every counter 24 closed months, 31 closed days, a subscription, and four grants with different expiries. */
+export function ageByTwoYears({ running, keys }: Subject): Promise<void> {
+  const now = new Date();
+  const [year, month, day] = [now.getUTCFullYear(), now.getUTCMonth(), now.getUTCDate()];
+  const lines = [{ plan: 'pro', included: '250000', credited: '0', over: '0' }];
+  const closed = (unit: string, length: number, startOf: (at: number) => number) =>
+    Array.from({ length }, (_, at) => ({
+      calendar: `${unit}/1/UTC`,
+      used: unit === 'month' ? '250000' : '8000',
+      startedAt: startOf(at - length),
+      resetsAt: startOf(at - length + 1),
+      // A period has a tag once a hold has used it.
+      tag: 2 ** 51 + startOf(at - length) + length,
+      history: { periods: 31, status: 'ended' },
+      ...(unit === 'month' && { ledger: { allowance: `${MAX}`, waived: '0', lines } }),
+    }));
+  const limits = [
+    ...closed('month', 24, (at) => Date.UTC(year, month + at)),
+    ...closed('day', 31, (at) => Date.UTC(year, month, day + at)),
+  ];
   return forEach(running, keys.size, async (client, at) => {
-    await succeed(client.put(`/counter/${keys.name(at)}/credits/first`, `${MAX}`));
+    const name = keys.name(at);
+    await succeed(client.post('/import', JSON.stringify({ counters: [{ name, value: '0', limits }] })));
+    await succeed(client.put(`/counter/${name}/plan`, '{"plan": "pro"}'));
+    for (const days of [90, 180, 270, 360]) {
+      const expires = new Date(now.getTime() + days * DAY).toISOString();
+      await succeed(client.put(`/counter/${name}/credits/${days}?expires=${expires}`, '1000'));
+    }
   });
 }
 

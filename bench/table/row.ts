@@ -80,6 +80,8 @@ export interface Group {
   readonly seconds: number;
   /** The length of a round in seconds. The default is short, because a shared machine's speed changes within seconds. */
   readonly round?: number;
+  /** Reports the bytes that the servers write and keep. No two rows may share a server. */
+  readonly reportsDisk?: true;
   /** By their names on the command line. */
   readonly rows: Readonly<Record<string, Row>>;
 }

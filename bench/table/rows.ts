@@ -7,9 +7,9 @@ import { uuidAt } from '../../spec/counter/uuids.ts';
 import type { LoadClient } from '../../src/cli/load-client.ts';
 import { formatCounters, type KeySpaceSize, PIPELINE } from '../load/key-space.ts';
 import { keyHeader, LIMIT, MAX, sendBatch } from '../load/requests.ts';
-import { postgresql } from '../peers/postgresql.ts';
+import { billingPostgresql, postgresql } from '../peers/postgresql.ts';
 import { durableRedis, durableValkey } from '../peers/redis.ts';
-import { addEntries, closePeriods, grantCredits, openDashboard, runaway } from './conditions.ts';
+import { addEntries, ageByTwoYears, openDashboard, runaway } from './conditions.ts';
 import {
   H2LOADS,
   h2loadEnvoy,
@@ -45,12 +45,6 @@ const sequence = withKey((client) => {
   return `${own.uuid}/${++own.number}`;
 }, 'Idempotency-Sequence');
 
-const hold = http(async (client, name) => {
-  const path = `/counter/${name}/holds/${randomUUID()}`;
-  const held = await client.put(`${path}?max=${MAX}`, '1');
-  return held.status === 200 ? client.post(`${path}/commit`, '') : held;
-});
-
 const allOrNothing = http(
   (client, _, names) => {
     const counters = names.map((name) => ({ name, amount: 1, max: MAX }));
@@ -74,7 +68,16 @@ const ENDLESS = { load: script, beside: runaway('while true do end'), maxP99: 10
 const HUNGRY = { ...ENDLESS, beside: runaway('local t = {} while true do t[#t + 1] = {#t} end') };
 
 const ALONE = { clients: 1, counters: 1 };
-const add = library((quorate, name) => quorate.add(name));
+const member = (name: string) => ({
+  name: `member:${name}`,
+  amount: 1,
+  limits: [{ max: MAX, window: 'month' as const }],
+});
+const METHODS = {
+  add: (quorate, name) => quorate.add(name),
+  withHold: (quorate, name) => quorate.withHold(name, 1, {}, () => {}),
+  withHolds: (quorate, name) => quorate.withHolds([{ name, amount: 1 }, member(name)], {}, () => {}),
+} satisfies Record<string, Parameters<typeof library>[0]>;
 /** A monthly limit with history, and a rate. Neither is ever reached. */
 const APPLICATION = {
   policy: { history: 12, rate: '1000000/1s' },
@@ -83,6 +86,7 @@ const APPLICATION = {
   isFilled: true,
   isApplication: true,
 } as const;
+const add = library(METHODS.add);
 const H2LOAD = { counters: H2LOADS, cluster: { hasGrpc: true }, needs: 'h2load' } as const;
 const sixteenWriters: Driver = (subject) => plain({ ...subject, clients: 16 });
 /** All counters share one table of entries, so the baseline needs a different cluster. */
@@ -90,6 +94,13 @@ const FULL: Cluster = {};
 
 // biome-ignore format: one line per row
 export const TABLE: Readonly<Record<string, Group>> = {
+  customers: {
+    description: 'calls of our client for new and two-year-old customers, vs. PostgreSQL',
+    seconds: 12,
+    round: 2,
+    reportsDisk: true,
+    rows: Object.assign({}, ...(['add', 'withHold', 'withHolds'] as const).map(customers)),
+  },
   latency: {
     description: 'the latency of a single client',
     seconds: 4,
@@ -113,7 +124,7 @@ export const TABLE: Readonly<Record<string, Group>> = {
     },
   },
   features: {
-    description: 'the cost of bounds, batches, keys, holds, all-or-nothing requests, the client and the dashboard',
+    description: 'the cost of bounds, batches, keys, all-or-nothing requests and the dashboard',
     seconds: 6,
     rows: {
       plain: { title: 'plain', load: plain },
@@ -121,23 +132,18 @@ export const TABLE: Readonly<Record<string, Group>> = {
       batch: { title: 'a batch of 100 counters', load: batch, versus: { plain: 0.05 } },
       key: { title: 'with a bound and a new key', load: key, versus: { bound: 0.5 } },
       sequence: { title: 'with a bound and a sequence number', load: sequence, versus: { bound: 0.5 } },
-      hold: { title: 'a hold and its commit', load: hold, versus: { bound: 0.25 } },
       'all-or-nothing': { title: 'three counters, all or nothing', load: allOrNothing, versus: { bound: 0.1 } },
-      client: { title: 'with a bound, through our client', load: library((quorate, name) => quorate.add(name, 1, { max: MAX })), versus: { sequence: null } },
       dashboard: { title: 'while a dashboard is open', load: plain, beside: openDashboard, versus: { plain: 0.98 } },
     },
   },
   policies: {
-    description: 'the cost of limits, policies, usage history and /gateway/NAME',
+    description: 'the cost of limits, policies and /gateway/NAME',
     seconds: 8,
     rows: {
       limit: { title: 'with limit=', load: http(post(`?limit=${LIMIT}`)) },
       json: { title: 'with a limit in JSON', load: http(post('', JSON.stringify({ amount: 1, limit: LIMIT }))), versus: { limit: null } },
       gateway: { title: '/gateway/NAME with a key', load: gateway, versus: { limit: 0.8 } },
       policy: { title: 'under a policy', load: plain, policy: {}, versus: { limit: 0.9 } },
-      billed: { title: 'with history', load: plain, policy: { history: 12 }, versus: { policy: null } },
-      credits: { title: 'paid by credits', load: plain, policy: { history: 12, limit: '0/month' }, prepare: grantCredits, versus: { billed: 0.9 } },
-      history: { title: 'with 12 closed periods', load: plain, policy: { history: 12 }, prepare: closePeriods(12), versus: { billed: null } },
     },
   },
   clients: {
@@ -200,14 +206,29 @@ export const TABLE: Readonly<Record<string, Group>> = {
     rows: Object.assign({}, ...([100, 10_000, 200_000, 'new'] as const).map(keyspace)),
   },
   scale: {
-    description: 'clusters of 3 to 21 nodes',
+    description: 'clusters of 3 to 7 nodes',
     seconds: 4,
     round: 2,
-    rows: Object.fromEntries([3, 5, 7, 11, 21].map((nodes) => [
+    rows: Object.fromEntries([3, 5, 7].map((nodes) => [
       `nodes-${nodes}`, { title: `${nodes} nodes`, load: plain, cluster: { nodes }, phase: nodes, versus: nodes > 3 ? { 'nodes-3': null } : {} },
     ])),
   },
 };
+
+/** Each row has its own servers, so that all that they write is its own. */
+function customers(method: keyof typeof METHODS): Record<string, Row> {
+  const plan = { limit: [`${MAX}/day`, LIMIT] };
+  const policy = { limit: undefined, history: 31, default: 'free', plans: { free: plan, pro: plan } };
+  const common = { counters: 4_000, phase: method };
+  const own = { ...common, load: library(METHODS[method]), clients: 200, policy };
+  const [fresh, other] = [`${method}-new`, `${method}-postgresql`];
+  // biome-ignore format: one line per row
+  return {
+    [fresh]: { ...own, title: `${method}, new customers`, cluster: {} },
+    [`${method}-old`]: { ...own, title: `${method}, two-year-old customers`, cluster: {}, prepare: ageByTwoYears, prepareSeconds: 15, versus: { [fresh]: null, [other]: null } },
+    [other]: { ...common, title: `${method}, PostgreSQL`, peer: billingPostgresql(method), pipeline: 1, isFilled: true },
+  };
+}
 
 /** redis-benchmark can't follow an increment with WAITAOF, so comparisons with other databases use our own client. */
 function keyspace(counters: KeySpaceSize): Record<string, Row> {

@@ -1,11 +1,16 @@
 /** Runs rows of the table: starts their servers, warms them up, measures the rows in turn, and verifies their sums. */
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import { DATA_FILE } from '../../src/store/lmdb-store.ts';
 import { type Bench, type Settings, START_SECONDS, withPeer, withQuorate } from '../benches/bench.ts';
 import { alternate, type Load, type Named } from '../load/alternate.ts';
 import { meanwhile } from '../load/closed-loop.ts';
 import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { CLIENTS, increments, KeySpace } from '../load/key-space.ts';
 import { generatorCpu, type Merged, merge, p99, perSecond, ratioOf, serverCpu } from '../load/measured.ts';
-import type { RunningQuorate } from '../load/quorate.ts';
+import { metricsAt } from '../load/metrics.ts';
+import { familyOf, writtenBy } from '../load/process-stats.ts';
+import { RunningQuorate } from '../load/quorate.ts';
 import { withPolicies } from '../load/requests.ts';
 import { withTokens } from '../load/tokens.ts';
 import type { SummingPeer } from '../peers/peer.ts';
@@ -37,6 +42,7 @@ interface Opened extends Entry, Named {
 }
 
 interface Run {
+  readonly group: Group;
   readonly settings: Settings;
   readonly report: Report;
 }
@@ -74,7 +80,11 @@ export function benchOf(name: string, group: Group, ids = Object.keys(group.rows
       const other = settings.against === undefined ? null : otherCode(settings.against);
       const results = new Map<string, Merged>();
       for (const rows of groups(await installed(rowsOf(settings), report), ({ phase }) => phase))
-        for (const [name, measured] of await runPhase(rows, other, roundsOf(settings), { settings, report }))
+        for (const [name, measured] of await runPhase(rows, other, roundsOf(settings), {
+          group,
+          settings,
+          report,
+        }))
           results.set(name, measured);
       for (const row of rowsOf(settings)) compare(row, group, other, results, report);
     },
@@ -133,7 +143,7 @@ async function runPhase(rows: readonly Row[], other: Code | null, rounds: number
   return results;
 }
 
-async function measure(opened: readonly Opened[], rounds: number, { settings, report }: Run) {
+async function measure(opened: readonly Opened[], rounds: number, { group, settings, report }: Run) {
   const { progress } = report;
   for (let round = 0; round < BURN_IN_ROUNDS; round += 1) {
     for (const { name, load, burnIn } of opened.filter(({ burnIn }) => burnIn > 0)) {
@@ -145,17 +155,46 @@ async function measure(opened: readonly Opened[], rounds: number, { settings, re
       });
     }
   }
+  const before = group.reportsDisk ? await Promise.all(opened.map(diskUseOf)) : [];
   const measured = await alternate(
     opened,
     { ...settings, warmUp: settings.warmUp / rounds, rounds },
     progress,
   );
+  for (const [at, earlier] of before.entries()) await reportDisk(opened[at] as Opened, earlier, report);
   for (const { name, load, keys, server } of opened) {
     progress.show(`${name}: verifying the sum`);
     await load.close?.();
     await keys.verify(server);
   }
   return opened.map(({ name }, at) => [name, measured[at] as Merged] as const);
+}
+
+/** Running totals, summed over a row's servers. Only Quorate has those after `written`. */
+async function diskUseOf({ server, pids, keys }: Opened) {
+  const nodes = server instanceof RunningQuorate ? server.cluster.nodes : [];
+  const metrics = await Promise.all(nodes.map(({ url }) => metricsAt(url)));
+  const total = (name: string) => sum(metrics, (lookUp) => lookUp(`quorate_${name}`) ?? 0);
+  return {
+    calls: Number(keys.total),
+    'bytes written to disk': sum(familyOf(pids), writtenBy),
+    'journal bytes': total('journal_written_bytes_total'),
+    'new rows': total('store_keys'),
+  };
+}
+
+async function reportDisk(row: Opened, before: Awaited<ReturnType<typeof diskUseOf>>, report: Report) {
+  const { calls, ...after } = await diskUseOf(row);
+  for (const [what, total] of Object.entries(after)) {
+    const perCall = (total - before[what as keyof typeof after]) / (calls - before.calls);
+    if (total > 0) report.figure(`${row.name}: ${what} per call, on all servers`, perCall, '');
+  }
+  if (!(row.server instanceof RunningQuorate)) return;
+  const { cluster } = row.server;
+  const file = join(cluster.home(row.server.node(0)), DATA_FILE);
+  report.figure(`${row.name}: data file of a node`, statSync(file).size, 'bytes', {
+    rows: Math.round(after['new rows'] / cluster.nodes.length),
+  });
 }
 
 /** Starts a server for each list of entries. A peer that isn't installed is left out. */
