@@ -87,8 +87,8 @@ export const ERRORS = {
       'The amount would fit, but all-or-nothing requests in flight have reserved the remaining capacity, and may still ' +
       'release it. Nothing was changed. Retry shortly, with a new Idempotency-Key if there was one.',
     'request-aborted':
-      'The cluster aborted an earlier attempt of this all-or-nothing request, which did not finish in time or met ' +
-      'contention. Nothing was counted. Send it again with a new Idempotency-Key.',
+      'The cluster aborted this all-or-nothing request, because an attempt did not finish in time, met contention, or reached ' +
+      'a node that lacks a new plan. Nothing was counted. Send it again with a new Idempotency-Key or hold ID.',
     'too-many-windows':
       'The counter already has the maximum number of rate limit windows. Nothing was changed. This happens only ' +
       'without assign on a counter with a plan or history. Wait until a window expires.',

@@ -156,20 +156,15 @@ export class Holds {
 
   placementOfAll(counters: readonly Charge[], options: HoldOptions): Placement<Hold[]> {
     checkOptions(options, HOLD_OPTIONS);
-    const { id = randomId(), ttl, retention } = options;
+    const { id: chosen, ttl, retention } = options;
     const body = bodyOf(counters);
     const names = counters.map(({ name }) => name);
-    for (const name of names) holdPathOf(name, id);
-    const path = `/counters${queryOf({ hold: id, ttl: durationOf(ttl) }, { all: true })}`;
-    const target = {
-      path,
-      headers: retentionHeaders(retention),
-      key: id,
-      mayRepeat: options.id !== undefined,
-      isNewHold: true,
-    };
-    const send = async (onSend?: () => void) => {
-      const since = performance.now();
+    const first = chosen ?? randomId();
+    for (const name of names) holdPathOf(name, first);
+    const [duration, headers] = [durationOf(ttl), retentionHeaders(retention)];
+    const place = async (id: string, since: number, onSend?: () => void) => {
+      const path = `/counters${queryOf({ hold: id, ttl: duration }, { all: true })}`;
+      const target = { path, headers, key: id, mayRepeat: chosen !== undefined, isNewHold: true };
       const reply = await this.#writes
         .all(names, { ...target, onSend }, body, since)
         .catch(async (error: unknown) => {
@@ -183,6 +178,12 @@ export class Holds {
       const results = reply.json.counters as readonly Reply['json'][];
       return results.map((json) => holdOf({ name: String(json.name), id, retention }, reply, json));
     };
+    const send = (onSend?: () => void, since = performance.now()) =>
+      place(first, since, onSend).catch((error: QuorateError) => {
+        // Nothing is ever held under an aborted ID. By now, that node knows that it lacks the plan, and leaves the ID alone.
+        if (error.code !== 'request-aborted' || chosen !== undefined) throw error;
+        return place(randomId(), since, onSend);
+      });
     return { names, send };
   }
 

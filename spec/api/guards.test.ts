@@ -217,10 +217,8 @@ test('an all-or-nothing request says that it is aborted if its node has also mis
   api.cluster.settle();
   behindC(assign('paid:a', 'pro'));
   const request = (key: string) => all(key, part('other', 1n), part('paid:a', 1n));
-  t.deepEqual(
-    [atC(request('k')), textOf(a.run(request('k'))), atC(request('k'))],
-    new Array(3).fill('hold ended'),
-  );
+  t.like(c.run(request('k')), { type: 'none', isFinal: true, cause: { result: { type: 'plan unknown' } } });
+  t.deepEqual([textOf(a.run(request('k'))), atC(request('k'))], ['hold ended', 'hold ended']);
   t.deepEqual(api.counters('other', 'paid:a'), ['0+0', '0+0']);
   t.is(textOf(a.run(request('next'))), 'all');
 });

@@ -129,3 +129,13 @@ test('the parameters of RateLimit can be in any order', async (t) => {
     { remaining: 2n, resetAfter: null },
   ]);
 });
+
+test("holdAll starts over with a new ID after an abort, but never replaces a caller's ID", async (t) => {
+  const responses = [problem(409, 'request-aborted', 'refused'), ok({ counters: [] })];
+  const { quorate, sent } = respondingWith(...responses);
+  await quorate.holdAll(COUNTERS);
+  t.is(new Set(sent.map(({ url }) => `${url}`)).size, 2);
+  await t.throwsAsync(respondingWith(...responses).quorate.holdAll(COUNTERS, { id: 'h' }), {
+    code: 'request-aborted',
+  });
+});

@@ -1,7 +1,9 @@
 /** POST /counters?all. spec/api/all-or-nothing.test.ts covers the coordinator under faults. */
 import test, { type ExecutionContext } from 'ava';
 import { Authenticator } from '../../src/auth/authenticator.ts';
+import { NOTHING } from '../../src/counter/value.ts';
 import { MAX_ALL_OR_NOTHING, MAX_ALL_OR_NOTHING_BODY } from '../../src/limits.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
 import { Metrics } from '../../src/statistics/metrics.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { uuidAt } from '../counter/uuids.ts';
@@ -119,6 +121,26 @@ test('a rejection has the value even if only a counter that was aborted reports 
   dropsHold = true;
   const { json } = await post(counters, KEY);
   t.like(json, { status: 409, code: 'request-aborted', name: 'free', value: '0', held: '0' });
+});
+
+test('a node that lacks a plan and has missed its assignment says that it has aborted the request', async (t) => {
+  const { send, post, values, service } = await setUp(t, { peek: () => ({ value: NOTHING, time: NOW }) });
+  const file =
+    'policies: { api: { prefix: "api:", expire: never, default: free, plans: { free: {}, pro: {} } } }';
+  service.policies = parsePolicies(file);
+  await send('PUT', '/counter/api:a/plan', '{"plan": "pro"}');
+  service.policies = parsePolicies(file.replace('pro:', 'team:'));
+  const counters = ['api:a', 'b'].map((name) => ({ name, amount: 1 }));
+  for (const { json, headers } of [await post(counters, KEY), await post(counters, {}, 'all&hold=h')]) {
+    t.deepEqual([json.status, json.code, headers['counter-outcome']], [409, 'request-aborted', 'refused']);
+    t.regex(json.detail, /"api:a" is not in this node's policy file.*send it again with a new/);
+  }
+  t.like(
+    (await post(counters)).json,
+    { status: 503, code: 'plan-unknown' },
+    'a retry without a key is a new request',
+  );
+  t.deepEqual(await values('api:a', 'b'), ['0+0', '0+0']);
 });
 
 test('there is no Retry-After if one counter can never admit its amount', async (t) => {

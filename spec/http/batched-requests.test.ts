@@ -43,6 +43,7 @@ test('a request gets the same response in a batch as alone', async (t) => {
     all('', { key: 'full' }),
     all('', { body: '{"counters": [{"name": "é", "amount": 0}]}' }),
     all('', { body: '[' }),
+    all('', { body: '\ufeff{"counters": [{"name": "g", "amount": 1}]}' }),
   ] as { method: string; path: string; body?: string; key?: string }[]) {
     const { method, path, body = '', key } = request;
     const [line] = await batch(together.port, [request]);

@@ -11,7 +11,6 @@ import type { Rejection } from '../counter/result.ts';
 import { isSameValue } from '../counter/value.ts';
 import { Attempt, type Send } from './attempt.ts';
 import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
-import { isDenied } from './guards.ts';
 import { digestOfParts } from './keys.ts';
 import { retryTimeOf } from './quotas.ts';
 import { lacksKey, unavailable } from './reasons.ts';
@@ -167,16 +166,14 @@ class Coordinator {
         const results = this.#inOrder(replies);
         if (results.length < this.#names.length) done(this.#unfinished(replies, decisions));
         else if (fate === 'commit') done(committed(decisions, results));
-        else done({ type: 'none', cause: this.#asStored(causeOfAbort(decisions, results)) });
+        else
+          done({
+            type: 'none',
+            cause: causeOfAbort(decisions, results),
+            isFinal: !this.#request.isKeyGenerated,
+          });
       });
     }
-  }
-
-  /** The key now stores an abort, so not even a node that knows the plan would admit a retry. */
-  #asStored(cause: PartResult): PartResult {
-    if (cause.result.type !== 'plan unknown' || this.#request.isKeyGenerated || isDenied(cause.part, cause))
-      return cause;
-    return { ...cause, result: { ...cause.result, type: 'hold ended' } };
   }
 
   readonly #send: Send<PartResult> = (counter, operation, done) =>

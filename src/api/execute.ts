@@ -169,9 +169,9 @@ export type AllOrNothingResult =
   | { readonly type: 'all'; readonly results: readonly PartResult[] }
   /**
    * No amount is counted or ever will be, and nothing is held. `cause` is a counter that has the key for a different or
-   * earlier request (`hold mismatch`), or else the rejection with the longest wait.
+   * earlier request (`hold mismatch`), or else the rejection with the longest wait. With `isFinal`, the caller's key stores that.
    */
-  | { readonly type: 'none'; readonly cause: PartResult }
+  | { readonly type: 'none'; readonly cause: PartResult; readonly isFinal?: boolean }
   /** Only with `holdTtl`: all holds were placed earlier, and this one has ended since. The others are left as they are. */
   | { readonly type: 'ended'; readonly cause: PartResult }
   /**

@@ -69,7 +69,7 @@ export function deniedCounter(request: WriteRequest, result: Result): string | n
 }
 
 /** A denied commit finds that its key belongs to a hold. */
-export function isDenied({ guard }: Governed, reply: AppliedReply | PartResult): boolean {
+function isDenied({ guard }: Governed, reply: AppliedReply | PartResult): boolean {
   if (guard !== 'deny' || !reply.isProtected) return false;
   return 'result' in reply ? reply.result.type === 'plan unknown' : reply.error === 'reused';
 }

@@ -185,6 +185,8 @@ function unknownPlanIn(
   const counter = request.type === 'operations' ? request.counter : (first as PartResult).part.name;
   metrics.unknownPlans += replies.filter(hasUnknownPlan).length;
   logUnknownPlan(log, counter, first.resolved?.plan);
+  // The error invites a retry with the same key.
+  if (result.type === 'none' && result.isFinal) return null;
   return replies.every(hasUnknownPlan) ? planUnknown(counter) : null;
 }
 

@@ -314,7 +314,10 @@ export class Clients {
     account.uses.push({ assignment: assignmentOf(plan), start, end: this.#world.agenda.now });
     if (result.type === 'counted') {
       // The proposer's clock may be behind one that has already ended the period.
-      const ended = result.value.meters.map(({ ends, history }) => (history?.status === 'ended' ? ends : 0));
+      // A result keeps only one closed period, which may be the one after that.
+      const ended = result.value.meters.map(({ from, ends, history }) =>
+        history?.status === 'ended' ? ends : history?.status === 'cut' ? from : 0,
+      );
       const isCurrent = isLater(plan) ? untilOf(plan) <= Math.max(time, ...ended) : time < untilOf(plan);
       account.demand(isCurrent, 'current plan', `"${plan}" was applied at ${time}`);
     }

@@ -5,6 +5,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { AllOrNothingRequest, AllOrNothingResult, Part, PartResult } from '../../api/execute.ts';
 import { holdKey, type KeyName, plainKey } from '../../api/keys.ts';
 import { isReplay, promisedOutcome } from '../../api/outcome.ts';
+import { planUnknown } from '../../api/policies.ts';
 import { admit } from '../../counter/limits/bounds.ts';
 import { GET_HOLD } from '../../counter/ops/get-hold.ts';
 import type { Rejected } from '../../counter/result.ts';
@@ -149,9 +150,6 @@ function holdResponseOf(reply: PartResult, id: string, node: NodeInfo): HttpResp
   return reply.result.type === 'counted' ? response : blaming(reply.part.name, response);
 }
 
-const ABORTED =
-  'the cluster aborted this request, so nothing was counted; send it again with a new Idempotency-Key';
-
 function rejectedResponse(cause: PartResult, { id }: Identity, node: NodeInfo): HttpResponse {
   const { time } = cause;
   const part = { ...cause.part, ...cause.resolved };
@@ -160,19 +158,22 @@ function rejectedResponse(cause: PartResult, { id }: Identity, node: NodeInfo): 
   const isEnded = result.type === 'hold ended';
   if (id !== null && (isEnded || result.type === 'hold mismatch')) return holdResponseOf(cause, id, node);
   if (result.type === 'hold mismatch') return blaming(name, keyProblem('reused', node.keyTime));
-  if (isEnded)
+  const key = id === null ? 'Idempotency-Key' : 'hold ID';
+  if (isEnded || result.type === 'plan unknown') {
+    const why = isEnded ? 'the cluster aborted this request' : planUnknown(name).reason;
+    const members = { name, value: `${result.value.total}`, held: heldOf(result.value) };
     return problem(
       'request-aborted',
-      ABORTED,
+      `${why}, so nothing was counted; send it again with a new ${key}`,
       {},
-      { name, value: `${result.value.total}`, held: heldOf(result.value) },
+      members,
     );
+  }
   if (result.type !== 'out of bounds') return blaming(name, rejectionResponse(name, part, result, time));
   // A stored decision doesn't have its reason, so a retry explains it by the current value, if that still rejects the amount.
   const current = admit(result.value, part.amount, part, time);
   if (current.type !== 'admitted' && current.type !== 'plan unknown')
     return blaming(name, rejectionResponse(name, part, { ...result, type: current.type }, time));
-  const key = id === null ? 'Idempotency-Key' : 'hold ID';
   return blaming(name, rejectedEarlier(rejectionResponse(name, part, result, time), key));
 }
 
