@@ -2,15 +2,12 @@ import { execFileSync } from 'node:child_process';
 import { statfsSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
-import { hasCommit, PREVIOUS_RELEASE } from '../spec/check-out.ts';
-import { GATEWAYS } from '../spec/gateways/recipes.ts';
 import { missing } from '../spec/harness/network.ts';
 import { explain } from '../src/observe/explain.ts';
 import { findProgram } from './peers/servers.ts';
 import { requireDefaultScheduling } from './report/machine.ts';
 import { requireDisk } from './resources.ts';
 import { TABLE } from './table/rows.ts';
-import { requireCgroups } from './tail/cgroups.ts';
 
 const FREE_GB = 10;
 const IDLE_LOAD = 1;
@@ -32,10 +29,9 @@ export async function missingPrerequisites(): Promise<string[]> {
     const found = await peer.version();
     if ('reason' in found) problems.push(`${peer.name}: ${found.reason} (see bench/peers/README.md)`);
   }
-  const tools = new Set(rows.flatMap((row) => ('needs' in row ? [row.needs] : [])));
-  for (const name of [...tools, ...GATEWAYS.map(({ name }) => name.toLowerCase()), 'chrt', 'unshare'])
+  for (const name of ['chrt', 'unshare'])
     if ((await findProgram(name)) === null) problems.push(`${name}: not on PATH`);
-  for (const check of [requireDefaultScheduling, requireDisk, () => requireCgroups({ cpus: 1 })]) {
+  for (const check of [requireDefaultScheduling, requireDisk]) {
     try {
       await check();
     } catch (error) {
@@ -44,7 +40,6 @@ export async function missingPrerequisites(): Promise<string[]> {
   }
   const reason = missing();
   if (reason !== null) problems.push(`network partitions: ${reason}`);
-  if (!hasCommit(PREVIOUS_RELEASE)) problems.push(`the git history lacks ${PREVIOUS_RELEASE}`);
   if (execFileSync('git', ['status', '--porcelain']).length > 0)
     problems.push('there are uncommitted changes');
   const { bavail, bsize } = statfsSync(tmpdir());

@@ -5,9 +5,6 @@ import { join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 
-/** Version 1.1.0. The published benchmarks compare with it. */
-export const PREVIOUS_RELEASE = '795c081e';
-
 export function hasCommit(commit: string): boolean {
   return spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status === 0;
 }

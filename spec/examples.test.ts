@@ -87,17 +87,26 @@ for (const recipe of recipes) {
   );
 }
 
+const [COUNTING = '', ENFORCING = ''] = read('README.md').split('\n## Enforce a plan\n');
+
+shellTest('the first example in the README loses nothing with a killed node (needs curl)', async (t) => {
+  const three = await ProcessCluster.start(3);
+  t.teardown(() => three.dispose());
+  const ports = three.nodes.map(({ url }) => Number(new URL(url).port));
+  await checkSession(t, withPorts(COUNTING, ports).replace('PID', `${three.nodes[0]?.pid}`));
+});
+
 shellTest(
   'the app in the README enforces a plan, spends credits and is unblocked (needs curl)',
   async (t) => {
     const fileIn = (markdown: string, name: string) =>
       new RegExp(`^cat > ${name} <<'?END'?\n(.*?)^END$`, 'ms').exec(markdown)?.[1] ?? '';
     const plans = join(await temporaryDirectory(t), 'plans.yaml');
-    await writeFile(plans, fileIn(read('README.md'), 'plans.yaml'));
+    await writeFile(plans, fileIn(ENFORCING, 'plans.yaml'));
     const fresh = await ProcessCluster.start(1, ['--policies', plans]);
     t.teardown(() => fresh.dispose());
     const [port, [appPort]] = [portOf(fresh), await freePorts(1)];
-    const readme = withPorts(read('README.md'), Array(3).fill(port)).replace(/\b3000\b/g, `${appPort}`);
+    const readme = withPorts(ENFORCING, Array(3).fill(port)).replace(/\b3000\b/g, `${appPort}`);
 
     // spec/client/package.test.ts installs the client.
     const app = fileIn(readme, 'app.mjs').replace("'quorate-client'", "'./client/src/quorate.ts'");

@@ -40,7 +40,7 @@ test('the reference documents exactly the metrics that a node exports', async (t
     },
   );
   if (process.platform !== 'linux') return t.true(answered.length > 0);
-  t.deepEqual(Object.entries(documentedMetrics(join(import.meta.dirname, '../..'))), answered);
+  t.deepEqual(documentedMetrics(join(import.meta.dirname, '../..')), Object.fromEntries(answered));
   t.true(text.includes('\nquorate_tls_certificate_expiry_timestamp_seconds 1800000000\n'));
   t.deepEqual(text.match(/^quorate_file_rejected.*/gm), ['quorate_file_rejected{file="policies"} 1']);
   t.true(text.includes('quorate_link_up{peer="10.0.0.2"} 0\n'));
