@@ -12,7 +12,7 @@ import { FEBRUARY, POLICIES } from './scenario.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const RELEASE = join(import.meta.dirname, 'releases/1.3.0-dev');
-const COLUMNS = 'name,plan,unit,zone,start,end,used,held,open,final,included,credited,"over",retained';
+const COLUMNS = 'name,plan,unit,zone,start,end,used,held,open,final,included,credited,over,"retained"';
 
 const cwd = await createDirectory();
 const [clock, policies] = [join(cwd, 'clock'), join(cwd, 'policies.yaml')];
