@@ -65,8 +65,9 @@ export function billing(stripe: Stripe, quorate: Quorate, webhookSecret: string)
   async function invoiceOverage(customer: string) {
     const { periods } = await quorate.usage(callsOf(customer));
     const invoices = await stripe.invoices.list({ customer }).autoPagingToArray({ limit: 10_000 });
-    const byPeriod = Map.groupBy(periods, ({ start, end }) => `${start.toJSON()} to ${end.toJSON()}`);
-    for (const [period, rows] of byPeriod) {
+    const periodOf = (row: { start: Date; end: Date }) => `${row.start.toJSON()} to ${row.end.toJSON()}`;
+    for (const period of new Set(periods.map(periodOf))) {
+      const rows = periods.filter((row) => periodOf(row) === period);
       const over = rows.reduce((sum, row) => sum + row.over, 0n);
       if (over === 0n || rows.some(({ final }) => !final)) continue;
       // Stripe's keys stop concurrent runs. They expire after a day, but the metadata stays.
