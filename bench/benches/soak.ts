@@ -24,6 +24,8 @@ const CALM_SECONDS = 60;
 const PURGE_SECONDS = 300;
 const COUNTERS = 10_000;
 const FEW_COUNTERS = 100;
+/** What a row takes on disk, according to docs/scaling.md. */
+const ROW_BYTES = 300;
 const MB = 1e6;
 
 type Part = LineOf<'part'>;
@@ -133,7 +135,7 @@ async function inject(
   }
 }
 
-/** Throws unless every node ends up storing exactly `permanent` records, and no entry but the grants. An interrupt skips this. */
+/** Throws unless every node ends up storing exactly `permanent` records, and no rows but the lasting ones. An interrupt skips this. */
 async function awaitPurge(
   nodes: readonly NodeProcess[],
   permanent: number,
@@ -163,7 +165,7 @@ function reportTotals({ pools, shortLived, unknown }: Workload, plans: Plans, re
   for (const { title, sums } of pools) report.sums(title, sums);
   report.figure('plain increments with an unknown outcome', unknown, 'requests');
   report.figure('short-lived counters, all gone', shortLived, 'counters');
-  report.figure('plan changes', plans.total('assigned'), 'requests');
+  report.figure('plan changes', plans.total('changed'), 'requests');
   report.figure('rejections under a plan, all checked', plans.total('rejected'), 'requests');
   const { totals, lines } = plans.accounts;
   for (const [name, count] of Object.entries(totals)) report.figure(`accounts: ${name}`, count, 'requests');
@@ -176,11 +178,11 @@ function reportTotals({ pools, shortLived, unknown }: Workload, plans: Plans, re
     );
 }
 
-/** The keys leave out the IDs of grants, which are meant to outlast the run. */
-async function storedAt({ url }: NodeProcess, { accounts }: Plans) {
+/** The keys leave out the rows that are meant to outlast the run. */
+async function storedAt({ url }: NodeProcess, { rows }: Plans) {
   const metric = await metricsAt(url);
   const [records, entries = 0] = [metric('quorate_store_records'), metric('quorate_store_keys')];
-  return { records, keys: entries - accounts.totals.grants };
+  return { records, keys: entries - rows };
 }
 
 /** Restarts the nodes that an interrupt has left down in the middle of a fault. */
@@ -205,7 +207,7 @@ async function sampleOf(
 ): Promise<Part['nodes'][number] | null> {
   try {
     const descriptors = descriptorsOf(node.pid);
-    const [memory, disk] = [rssOf(node.pid) / MB, diskOf(home) / MB];
+    const [memory, disk] = [rssOf(node.pid) / MB, (diskOf(home) - plans.rows * ROW_BYTES) / MB];
     return { name: node.id, memory, disk, descriptors, ...(await storedAt(node, plans)) };
   } catch {
     return null;

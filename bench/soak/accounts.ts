@@ -26,6 +26,7 @@ interface Account {
   ledgers: readonly Ledger[];
   /** The latest grant, unless it is revoked. */
   grant: Grant | null;
+  plan: Plan | null;
 }
 
 type Row = Readonly<Record<'name' | 'plan' | 'start' | 'held' | 'included' | 'credited' | 'over', string>>;
@@ -34,8 +35,8 @@ type Explain = (ledger: Ledger, period: string) => boolean;
 
 export class Accounts {
   readonly size = ACCOUNTS;
-  /** Numbers of requests. The nodes keep the ID of each grant for at least 35 days. */
-  readonly totals = { grants: 0, revocations: 0, resets: 0, rejections: 0 };
+  /** Numbers of requests. `subscriptions` and `overrides` leave out those that changed nothing. */
+  readonly totals = { grants: 0, revocations: 0, resets: 0, subscriptions: 0, overrides: 0, rejections: 0 };
   readonly #accounts: readonly Account[];
   readonly #idle: Account[];
   readonly #unit: Unit;
@@ -46,7 +47,7 @@ export class Accounts {
     this.#random = new SeededRandom(seed + 2);
     this.#accounts = Array.from({ length: ACCOUNTS }, (_, index) => {
       const name = `${PREFIX}${index}`;
-      return { name, path: `/counter/${name}`, ledgers: [new Ledger()], grant: null };
+      return { name, path: `/counter/${name}`, ledgers: [new Ledger()], grant: null, plan: null };
     });
     this.#idle = [...this.#accounts];
   }
@@ -64,8 +65,18 @@ export class Accounts {
     return this.#accounts.flatMap(({ ledgers: [ledger] }) => Object.values(ledger?.lines ?? {}));
   }
 
+  /** The rows that outlast the run: one in the activity for each change, and one more for each grant. */
+  get rows(): number {
+    const { grants, revocations, resets, subscriptions, overrides } = this.totals;
+    return 2 * grants + revocations + resets + subscriptions + overrides;
+  }
+
   async begin(client: FailoverClient): Promise<void> {
-    for (const account of this.#accounts) await this.#subscribe(client, account, 'basic');
+    for (const account of this.#accounts) {
+      await this.#subscribe(client, account, 'basic');
+      // Until its first charge, a counter has no history, and a reset isn't in its activity.
+      await this.#add(client, account);
+    }
   }
 
   /** Sends a random request for an idle customer. Throws unless the model explains the response. */
@@ -173,12 +184,15 @@ export class Accounts {
   async #subscribe(client: FailoverClient, account: Account, plan: Plan): Promise<void> {
     const key = newKey();
     await client.retry((to) => to.put(`${account.path}/plan`, JSON.stringify({ plan }), key));
+    if (plan !== account.plan) this.totals.subscriptions += 1;
+    account.plan = plan;
     for (const ledger of account.ledgers) ledger.plan = plan;
   }
 
   async #block(client: FailoverClient, account: Account, isBlocked: boolean): Promise<void> {
     const [key, path] = [newKey(), `${account.path}/overrides/block`];
     await client.retry((to) => (isBlocked ? to.put(path, '{"blocked":true}', key) : to.delete(path, key)));
+    if (isBlocked !== account.ledgers[0]?.isBlocked) this.totals.overrides += 1;
     for (const ledger of account.ledgers) ledger.isBlocked = isBlocked;
   }
 

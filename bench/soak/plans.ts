@@ -10,8 +10,8 @@ import type { Unit } from './ledger.ts';
 import type { PolicyFile } from './policy-file.ts';
 import { Pool, TTL } from './pool.ts';
 
-/** This window outlasts the run, so its usage is the counter's value. */
-const WINDOW = '365d';
+/** This window starts before the run and outlasts it, so its usage is the counter's value. */
+const WINDOW = 'year';
 /** A new limit is at most this far above the usage. */
 const HEADROOM = 10;
 /** About half of the counters for holds and all-or-nothing requests are billed too, but not limited. */
@@ -25,6 +25,9 @@ interface Customer {
   readonly limits: (number | 'listed')[];
   /** The index of the latest one that was acknowledged. */
   assigned: number;
+  subscription: string | null;
+  /** The number of assignments that replaced a different subscription. */
+  changed: number;
   /** Numbers of requests, each of which is for one unit. */
   started: number;
   admitted: number;
@@ -38,6 +41,7 @@ export class Plans {
   readonly #file: PolicyFile;
   readonly #unit: Unit;
   readonly #random: SeededRandom;
+  readonly #anchor = new Date(Date.now() - 3_600_000).toISOString().replace(/\.\d+/, '');
   /** The limit in the file, which only rises. Each node has one of these two. */
   readonly #listed = { loaded: 0, written: 0 };
 
@@ -48,13 +52,18 @@ export class Plans {
     this.accounts = new Accounts(this.#unit, seed);
     this.#random = new SeededRandom(seed + 1);
     // The workload creates each counter with one unit.
-    const created = { assigned: 0, started: 1, admitted: 1, rejected: 0 };
+    const created = { assigned: 0, subscription: null, changed: 0, started: 1, admitted: 1, rejected: 0 };
     this.#customers = this.pool.counters.map((name) => ({ name, limits: ['listed'], ...created }));
   }
 
   /** The number of plan changes or of rejections. */
-  total(of: 'assigned' | 'rejected'): number {
+  total(of: 'changed' | 'rejected'): number {
     return this.#customers.reduce((sum, customer) => sum + customer[of], 0);
+  }
+
+  /** The rows that are meant to outlast the run, which are the activity and the grants. */
+  get rows(): number {
+    return this.total('changed') + this.accounts.rows;
   }
 
   /** Writes the policies with a higher limit, and waits until all nodes have loaded them. */
@@ -63,7 +72,7 @@ export class Plans {
       Math.max(this.#listed.written, ...this.#customers.map(({ admitted }) => admitted)) + HEADROOM;
     const billed = { expire: 'never', history: MAX_HISTORY };
     const meter = `unlimited/${this.#unit}`;
-    const planOf = (size: number) => ({ limit: [`${size}/${WINDOW}`, meter] });
+    const planOf = (size: number) => ({ limit: `${size}/${WINDOW}`, anchor: this.#anchor });
     const plans = { listed: planOf(limit), suspended: planOf(0) };
     const policies = {
       customers: { prefix: this.pool.prefix, ...billed, default: 'listed', plans },
@@ -102,16 +111,18 @@ export class Plans {
 
   async #assign(client: FailoverClient, customer: Customer): Promise<void> {
     const override = customer.admitted + this.#random.below(HEADROOM);
-    const overridden = [override, { limit: `${override}/${WINDOW}` }] as const;
+    const overridden = [override, { plan: 'listed', limit: `${override}/${WINDOW}` }] as const;
     const [limit, assignment] = this.#random.pick<readonly [number | 'listed', object]>([
       [0, { plan: 'suspended' }],
       ['listed', { plan: 'listed' }],
       overridden,
       overridden,
     ]);
-    const key = keyHeader(randomUUID());
+    const [key, subscription] = [keyHeader(randomUUID()), JSON.stringify(assignment)];
     customer.limits.push(limit);
-    await client.retry((to) => to.put(`/counter/${customer.name}/plan`, JSON.stringify(assignment), key));
+    await client.retry((to) => to.put(`/counter/${customer.name}/plan`, subscription, key));
+    if (subscription !== customer.subscription) customer.changed += 1;
+    customer.subscription = subscription;
     customer.assigned += 1;
   }
 
