@@ -12,7 +12,7 @@ import { FEBRUARY, POLICIES } from './scenario.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const RELEASE = join(import.meta.dirname, 'releases/1.3.0-dev');
-const COLUMNS = 'name,plan,unit,zone,start,end,used,held,open,final,included,credited,over,"retained"';
+const COLUMNS = 'name,plan,unit,zone,start,end,used,included,credited,over'.split(',');
 
 const cwd = await createDirectory();
 const [clock, policies] = [join(cwd, 'clock'), join(cwd, 'policies.yaml')];
@@ -26,23 +26,25 @@ test.after.always(() => Promise.all([cluster.dispose(), rm(cwd, { recursive: tru
 
 /** What step 1 writes. */
 async function oldReport(prefix: string): Promise<string> {
-  const [first = ''] = (await readFile(join(RELEASE, 'reports.ndjson'), 'utf8')).split('\n');
-  const rows: Record<string, string>[] = JSON.parse(first)[1];
-  const lines = rows
+  const reports = (await readFile(join(RELEASE, 'reports.ndjson'), 'utf8')).split('\n', 2);
+  return reports
+    .flatMap((line): Record<string, string>[] => JSON.parse(line)[1])
     .filter(({ name, unit }) => name?.startsWith(prefix) && unit === 'month')
-    .map((row) => COLUMNS.split(',').map((column) => row[column.replaceAll('"', '')]));
-  return [COLUMNS, ...lines, ''].join('\n');
+    .map((row) => `${COLUMNS.map((column) => row[column])}\n`)
+    .join('');
 }
 
 test.serial('the restored cluster reports the same usage', async (t) => {
-  const [, ...steps] = blocksOf(await readFile(join(ROOT, 'docs/upgrade.md'), 'utf8'), 'sh');
+  const steps = blocksOf(await readFile(join(ROOT, 'docs/upgrade.md'), 'utf8'), 'sh');
   const script = steps
     .join('')
+    .replaceAll(/^(?:quorate export|report >) .*/gm, '')
+    .replace('$(date -u +%F)', FEBRUARY.slice(0, 10))
     .replaceAll(/10\.0\.0\.(\d)/g, (_, number) => `${cluster.nodes[number - 1]?.node}`)
     .replace('api:', 'org:');
   const before = await oldReport('org:');
   t.true(before.split('\n').length > 4);
-  await writeFile(join(cwd, 'before.csv'), before);
+  await writeFile(join(cwd, 'before.txt'), before);
   await copyFile(join(RELEASE, 'backup.ndjson'), join(cwd, 'counters.ndjson'));
   await t.notThrowsAsync(promisify(execFile)('sh', ['-ec', `PATH="${ROOT}/bin:$PATH"\n${script}`], { cwd }));
 });
