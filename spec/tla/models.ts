@@ -93,7 +93,7 @@ export const models = {
   'recovery/late': large(6_559, 96_128, 18),
   'recovery/clocks': large(1_577, 19_405, 17),
   'recovery/three-parts': large(5_153, 51_175, 21),
-  'recovery/overlap': large(817, 10_291, 11),
+  'recovery/overlap': large(429, 5_311, 9),
   'time/steps': small(3_692, 45_426, 14),
   'time/crashes': large(160_664, 2_471_037, 20),
   'time/ballots': large(261_770, 3_873_024, 20),
