@@ -1,17 +1,23 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { CLOCK_SET_BACK_MS } from '../../src/counter/limits/meters.ts';
+import type { Policy } from '../../src/counter/limits/policy.ts';
+import { resolved } from '../../src/counter/operation.ts';
 import { counterMachine } from '../../src/counter/register/machine.ts';
 import {
   apply,
   type CounterState,
   counts,
+  lastAppliedBatch,
   Origins,
   type SumBatch,
   zero,
 } from '../../src/counter/register/state.ts';
 import { compareNumbers } from '../../src/paxos/message.ts';
+import { parsePolicies } from '../../src/policy/file.ts';
 import { holds } from '../paxos/properties.ts';
-import { at, NO_ROWS } from './batches.ts';
+import { at, NO_ROWS, opsBatch } from './batches.ts';
+import { add } from './operations.ts';
 
 const AT_0 = at(0);
 const { covers } = counterMachine(NO_ROWS);
@@ -187,3 +193,22 @@ test('a state covers a watermark if it includes that batch or a later one from t
   t.false(covers(state, 'a', { incarnation: 2, sequence: 3 }));
   t.false(covers(state, 'b', { incarnation: 1, sequence: 1 }));
 });
+
+for (const history of ['', 'history: 3,']) {
+  test(`a proposer that is behind doesn't let an ended plan into the period that followed it (${history || 'no history'})`, (t) => {
+    const file = `policies: { api: { prefix: "", expire: never, ${history} default: a, plans: { a: { limit: 9/month } } } }`;
+    const policy = parsePolicies(file).match('apples') as Policy;
+    const midnight = Date.parse('2030-02-01');
+    const write = (origin: string, time: number) =>
+      opsBatch(origin, 1, resolved({ ...add(1n), policy }, zero.assignment, time));
+    // The month before had no usage, so the state has no period that has ended.
+    const opened = apply(zero, write('a', midnight), at(midnight));
+    const late = { ...write('b', midnight - 100), valid: [0, midnight] as const };
+
+    const state = apply(opened, late, at(midnight - 100));
+    t.is(state.total, 1n);
+    t.like(lastAppliedBatch(state, 'b'), { isSkipped: true, time: midnight });
+    // After the clocks are set back by more, the plan applies again, or else nothing would.
+    t.is(apply(opened, late, at(midnight - CLOCK_SET_BACK_MS - 1)).total, 2n);
+  });
+}

@@ -34,8 +34,8 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
     name: 'a clock that is behind applies the plan of an ended period',
     breaks: 'Assignments, 2',
     file: 'counter/register/state.ts',
-    from: '> 0) time = one.ends;',
-    to: '> 0) time = now;',
+    from: "'ended' ? ends : from;",
+    to: "'ended' ? 0 : from;",
   },
   {
     name: 'a skipped batch is answered as if it were applied',
@@ -147,6 +147,14 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
 ]);
 
 export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
+  {
+    name: 'a clock that is behind applies an ended plan in the first period with usage',
+    breaks: 'Assignments, 2',
+    file: 'counter/register/state.ts',
+    from: "'ended' ? ends : from;",
+    to: "'ended' ? ends : 0;",
+    test: ['counter/state.test.ts', "a proposer that is behind doesn't let an ended plan"],
+  },
   {
     name: 'a proposer does not check the assumed history',
     breaks: 'Protected counters, 2',

@@ -23,7 +23,7 @@ import {
   VerdictWriter,
 } from '../entries/keys.ts';
 import { NO_ENTRIES, type RecentEntries } from '../entries/recent-entries.ts';
-import { blockedUntil, droppedAt, forgottenAt } from '../limits/meters.ts';
+import { CLOCK_SET_BACK_MS, droppedAt, forgottenAt } from '../limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import { withinMaxPeriods } from '../limits/usage.ts';
 import { hashName } from '../name-order.ts';
@@ -272,10 +272,13 @@ function applySum(
   );
 }
 
-/** The time that decides which plan applies. A write goes to the period after one that has ended, even if the proposer's clock is behind. */
+/** The time that decides which plan applies. A proposer whose clock is behind still writes to the period that an earlier vote has reached. */
 function planTime({ meters }: Value, now: number): number {
   let time = now;
-  for (const one of meters) if (one.ends > time && blockedUntil(one, now) > 0) time = one.ends;
+  for (const { history, from, ends } of meters) {
+    const reached = history?.status === 'ended' ? ends : from;
+    if (reached > time && reached <= now + CLOCK_SET_BACK_MS) time = reached;
+  }
   return time;
 }
 
