@@ -313,12 +313,11 @@ export class Clients {
     if (plan === undefined || result.type === 'hold ended') return;
     account.uses.push({ assignment: assignmentOf(plan), start, end: this.#world.agenda.now });
     if (result.type === 'counted') {
-      // The proposer's clock may be behind one that has already ended the period.
-      // A result keeps only one closed period, which may be the one after that.
-      const ended = result.value.meters.map(({ from, ends, history }) =>
-        history?.status === 'ended' ? ends : history?.status === 'cut' ? from : 0,
+      // The proposer's clock may be behind one that has already ended the period, or opened the next.
+      const reached = result.value.meters.map(({ from, ends, history }) =>
+        history?.status === 'ended' ? ends : from,
       );
-      const isCurrent = isLater(plan) ? untilOf(plan) <= Math.max(time, ...ended) : time < untilOf(plan);
+      const isCurrent = isLater(plan) ? untilOf(plan) <= Math.max(time, ...reached) : time < untilOf(plan);
       account.demand(isCurrent, 'current plan', `"${plan}" was applied at ${time}`);
     }
     if (resolved === undefined || resolved.amount <= 0n || operation.type === 'resize-hold') return;
