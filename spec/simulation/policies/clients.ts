@@ -35,6 +35,8 @@ interface Call {
   readonly attempts?: readonly Attempts[];
   /** When the request that the operation belongs to began, if it did earlier. */
   readonly start?: number;
+  /** The Unix time from which it is lost instead. The clocks can leap while it waits at a paused node. */
+  readonly deadline?: number;
   readonly succeeded?: (reply: Applied) => void;
   readonly ended?: (reply: CoreReply) => void;
 }
@@ -76,10 +78,10 @@ export class Clients {
     if (node === null) return;
     const account = this.accounts.get(counter) as Account;
     if (request.type === 'read') return void this.read(node, account);
-    const attempt = this.#attemptOf(account, request, this.#cluster.host(node).time);
-    attempt(node);
     // A key protects a retry only while it is kept.
-    const deadline = this.#latestTime() + MAX_RETENTION_MS / 2;
+    const deadline = retry === null ? Infinity : this.#latestTime() + MAX_RETENTION_MS / 2;
+    const attempt = this.#attemptOf(account, request, this.#cluster.host(node).time, deadline);
+    attempt(node);
     if (retry !== null)
       this.#world.agenda.after(retry.after, () => this.#latestTime() < deadline && attempt(retry.node));
   }
@@ -137,7 +139,7 @@ export class Clients {
   }
 
   /** Returns a function that sends the request to a node. `time` is the client's. */
-  #attemptOf(account: Account, request: Request, time: number): (node: NodeId) => void {
+  #attemptOf(account: Account, request: Request, time: number, deadline: number): (node: NodeId) => void {
     if (request.type === 'all or nothing') return this.#allOrNothing(request.life);
     const call =
       request.type === 'hold'
@@ -145,7 +147,7 @@ export class Clients {
         : request.type === 'grant' || request.type === 'revoke'
           ? credit(account, request, time)
           : this.#write(account, request, time);
-    return (node) => this.#send(node, account, call);
+    return (node) => this.#send(node, account, { ...call, deadline });
   }
 
   #write(account: Account, request: Request, time: number): Call {
@@ -281,7 +283,7 @@ export class Clients {
   #send(node: NodeId, account: Account, call: Call): void {
     if (this.#cluster.isHealed) return;
     const { agenda, history, journal } = this.#world;
-    const { operation, attempts = [], start = agenda.now } = call;
+    const { operation, attempts = [], start = agenda.now, deadline = Infinity } = call;
     const [host, { name }] = [this.#cluster.host(node), account.customer];
     const amount = ('amount' in operation && operation.amount) || 0n;
     const sent = { host, proc: host.proc };
@@ -299,6 +301,7 @@ export class Clients {
       call.ended?.(reply);
     };
     host.run(host.proc, ({ core }) => {
+      if (this.#latestTime() >= deadline) return void this.#inFlight.delete(sent);
       for (const one of attempts) one.possible += 1;
       core.apply(name, operation, done);
     });

@@ -82,6 +82,8 @@ export function checkCredits(
 ): void {
   const demand = (holds: boolean, problem: string) => account.demand(holds, 'credits add up', problem);
   const entries = new Map<string, GrantEntry>();
+  /** A refund to a revoked grant raises what is gone, without writing its entry. */
+  const gone = new Map<string, bigint>();
   for (const state of states) {
     const time = times.get(state) as number;
     // After the last report, lines and grants reach the end of their retention.
@@ -92,6 +94,7 @@ export function checkCredits(
       if (grant === undefined) return amount === 0n ? 0n : amount - (taken ?? 0n);
       const isSame = grant.amount === amount && (grant.revoked === revoked || expires <= time);
       demand(isSame && 0n <= grant.used && grant.used <= amount, `grant ${id} has paid ${hex(grant.used)}`);
+      gone.set(id, amount - grant.used < revoked ? amount - grant.used : revoked);
       return grant.used;
     });
     const credited = sum(unsealed(state).meters, ({ ledger }) => paidBy('credited', ledger));
@@ -101,7 +104,7 @@ export function checkCredits(
     const last = entries.get(id) as GrantEntry;
     const isSame = amount === 0n || (last.amount === amount && last.expires === expires);
     demand(
-      isSame && (taken ?? 0n) <= (last.taken ?? 0n),
+      isSame && [last.taken, gone.get(last.id)].some((most) => (taken ?? 0n) <= (most ?? 0n)),
       `a response about the grant ${id} is no longer true`,
     );
   }
