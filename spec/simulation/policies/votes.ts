@@ -2,7 +2,7 @@
 
 import { deepStrictEqual } from 'node:assert/strict';
 import { grantKey } from '../../../src/api/keys.ts';
-import { creditsLeft } from '../../../src/counter/accounts/credits.ts';
+import { creditsLeft, takenFrom } from '../../../src/counter/accounts/credits.ts';
 import { paidBy } from '../../../src/counter/accounts/ledger.ts';
 import {
   type ActivityEntry,
@@ -83,7 +83,7 @@ export function checkCredits(
   const demand = (holds: boolean, problem: string) => account.demand(holds, 'credits add up', problem);
   const entries = new Map<string, GrantEntry>();
   /** A refund to a revoked grant raises what is gone, without writing its entry. */
-  const gone = new Map<string, bigint>();
+  const gone = new Map<number, bigint>();
   for (const state of states) {
     const time = times.get(state) as number;
     // After the last report, lines and grants reach the end of their retention.
@@ -94,7 +94,7 @@ export function checkCredits(
       if (grant === undefined) return amount === 0n ? 0n : amount - (taken ?? 0n);
       const isSame = grant.amount === amount && (grant.revoked === revoked || expires <= time);
       demand(isSame && 0n <= grant.used && grant.used <= amount, `grant ${id} has paid ${hex(grant.used)}`);
-      gone.set(id, amount - grant.used < revoked ? amount - grant.used : revoked);
+      gone.set(tag, takenFrom(grant));
       return grant.used;
     });
     const credited = sum(unsealed(state).meters, ({ ledger }) => paidBy('credited', ledger));
@@ -104,7 +104,7 @@ export function checkCredits(
     const last = entries.get(id) as GrantEntry;
     const isSame = amount === 0n || (last.amount === amount && last.expires === expires);
     demand(
-      isSame && [last.taken, gone.get(last.id)].some((most) => (taken ?? 0n) <= (most ?? 0n)),
+      isSame && [last.taken, gone.get(last.tag)].some((most) => (taken ?? 0n) <= (most ?? 0n)),
       `a response about the grant ${id} is no longer true`,
     );
   }
