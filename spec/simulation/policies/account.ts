@@ -103,8 +103,13 @@ export class Account {
       return void this.demand(isOver && type === expected, 'blocked', `a write was ${type}`);
     }
     const room = roomIn(value, terms, time);
+    // With another anchor, an origin that is ahead names only the next period, and a rejection leaves no trace of that one.
+    const meters = value.meters.filter(
+      ({ id, ends }) => id === terms.calendar || time + MAX_CLOCK_SKEW_MS < ends,
+    );
+    const isFull = [room, roomIn({ ...value, meters }, terms, time)].some((one) => one < request.amount);
     // What a soft write has taken can't be told from what is left.
-    const isRight = isOver ? mode === 'soft' || room < request.amount : room >= 0n;
+    const isRight = isOver ? mode === 'soft' || isFull : room >= 0n;
     this.demand(
       isRight && type === (isOver && mode === 'enforce' ? 'out of bounds' : 'counted'),
       'limit',
