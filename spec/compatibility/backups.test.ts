@@ -81,11 +81,10 @@ for (const release of readdirSync(RELEASES)) {
   });
 }
 
-test('every earlier backup version since 1.0.0 has a stored backup, and features of its own', async (t) => {
-  // The current format can still change, until the release records it.
-  const latest = versionOf(await backupOf([])) - 1;
+test('every backup version since 1.0.0 has a stored backup, and features of its own', async (t) => {
+  const latest = versionOf(await backupOf([]));
   const versions = Array.from({ length: latest - 1 }, (_, index) => index + 2);
   const stored = readdirSync(RELEASES).map((release) => versionOf(readFileSync(fileOf(release), 'utf8')));
-  t.deepEqual([...new Set(stored)].sort().slice(0, versions.length), versions);
-  t.deepEqual([...new Set(FEATURES.map(({ since }) => since))].slice(0, versions.length), versions);
+  t.deepEqual([...new Set(stored)].sort(), versions);
+  t.deepEqual([...new Set(FEATURES.map(({ since }) => since))], versions);
 });

@@ -33,9 +33,10 @@ async function reportsOn(backup: string, { url }: NodeProcess): Promise<string> 
       .flatMap((line) => JSON.parse(line).name ?? []),
   );
   const paths = [...names].flatMap((name) =>
-    ['consistent_value', ...(name.includes(':') ? ['plan', 'quota', 'usage', 'credits', 'holds'] : [])].map(
-      (report) => `/counter/${encodeURIComponent(name)}/${report}`,
-    ),
+    [
+      'consistent_value',
+      ...(name.includes(':') ? ['plan', 'quota', 'usage', 'credits', 'holds', 'activity'] : []),
+    ].map((report) => `/counter/${encodeURIComponent(name)}/${report}`),
   );
   let lines = '';
   for (const path of ['/usage', '/usage?ended=2030-01-01..2030-02-02', ...paths]) {

@@ -281,6 +281,62 @@ export const FEATURES: readonly Feature[] = [
       [/^200 2280$/, 'POST /counter/org:team', '2000'],
     ],
   },
+  {
+    name: 'subscriptions and overrides',
+    since: 5,
+    earlier: [
+      ['PUT /counter/api:acme/plan', '{"plan":"pro","anchor":"2030-01-01T18:30:00Z","overage":50}'],
+      ['POST /counter/api:acme', '120'],
+    ],
+    requests: [
+      [
+        'PUT /counter/api:acme/plan',
+        '{"plan":"pro","until":"period-end","then":{"plan":"free"},"revision":5}',
+      ],
+      ['POST /counter/api:acme', '5'],
+      ['PUT /counter/api:acme/holds/job?ttl=1h', '20'],
+      ['PUT /counter/api:fraud/overrides/case-7', '{"blocked":true,"until":"2030-02-09T00:00:00Z"}'],
+    ],
+    checks: [
+      [/^200 75$/, 'GET /counter/api:acme/quota'],
+      [/^200 145$/, 'POST /counter/api:acme/holds/job/commit'],
+      [
+        /"end":"2030-02-01T18:30:00.000Z","used":"120".*"over":"20".*"used":"25"/,
+        'GET /counter/api:acme/usage',
+      ],
+      [/"until":"2030-03-01T18:30:00Z".*"then":\{"plan":"free"/, 'GET /counter/api:acme/plan'],
+      [/^409 /, 'PUT /counter/api:acme/plan', '{"plan":"free","revision":4}'],
+      [/^409 .*blocks it/, 'POST /counter/api:fraud', '1'],
+      [/^200 /, 'DELETE /counter/api:fraud/overrides/case-7'],
+      [/^200 1$/, 'POST /counter/api:fraud', '1'],
+    ],
+  },
+  {
+    name: 'grants, revocations and refunds',
+    since: 5,
+    earlier: [
+      ['PUT /counter/org:prepaid/credits/expired', '{"amount":300,"expires":"period-end"}'],
+      ['POST /counter/org:prepaid', '100'],
+    ],
+    requests: [
+      ['PUT /counter/org:prepaid/credits/spent', '{"amount":50,"expires":"2030-02-20T00:00:00Z"}'],
+      ['PUT /counter/org:prepaid/credits/bought', '{"amount":2000}'],
+      ['POST /counter/org:prepaid', '450'],
+      ['DELETE /counter/org:prepaid/credits/bought?amount=600'],
+      ['DELETE /counter/org:prepaid/credits/late'],
+      ['POST /counters?all&hold=job&ttl=1h', JOB],
+    ],
+    checks: [
+      [/^200 200$/, 'GET /counter/org:prepaid/quota'],
+      [/^200 .*"left":"1000"/, 'PUT /counter/org:prepaid/credits/bought', '{"amount":2000}'],
+      [/^200 .*"left":"1000"/, 'PUT /counter/org:prepaid/credits/late', '{"amount":5}'],
+      [/^200 /, 'POST /counters?all&hold=job&ttl=1h', JOB],
+      // This refund returns credits to both grants.
+      [/^200 120$/, 'POST /counter/org:prepaid?min=0', '-430'],
+      [/^200 630$/, 'GET /counter/org:prepaid/quota'],
+      [/^200 .*"left":"30"/, 'DELETE /counter/org:prepaid/credits/bought'],
+    ],
+  },
 ];
 
 /** These depend on the node that responds, or on the very millisecond. */
