@@ -189,7 +189,7 @@ test.serial(
   async (t) => {
     await assign(a, 'api:size', { plan: 'pro' });
     await add(b, 'api:size', 600);
-    await assign(c, 'api:size', { limit: '100/1h' });
+    await assign(c, 'api:size', { plan: 'pro', limit: '100/1h' });
     t.regex((await add(a, 'api:size')).detail, /^600 of 100 /);
     await assign(b, 'api:size', { plan: 'yearly' });
     t.like(await add(c, 'api:size', 10), { status: 200, remaining: '0' });

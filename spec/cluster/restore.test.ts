@@ -45,13 +45,8 @@ function customerOf(at: number): CounterRecord {
   const [startedAt, resetsAt] = [-3, -2].map((ago) =>
     Date.UTC(now.getUTCFullYear(), now.getUTCMonth() + ago),
   );
-  const split = { credited: '0', over: '0' };
-  const ledger = {
-    ...split,
-    allowance: '9',
-    waived: '0',
-    lines: [{ plan: 'default', included: '9', ...split }],
-  };
+  const lines = [{ plan: 'default', included: '9', credited: '0', over: '0' }];
+  const ledger = { allowance: '9', waived: '0', lines };
   const period = { calendar: 'month/1/UTC', used: '9', history: { periods: 3, status: 'ended' }, ledger };
   return { name: nameOf(at), value: '9', limits: [{ ...period, startedAt, resetsAt }] } as CounterRecord;
 }

@@ -171,7 +171,11 @@ for (const [what, bytes, message] of [
     fields(TWO, 4, 0, origin, 1, 1, 2, 1, Buffer.from(origin.replaceAll('-', ''), 'hex'), 1, 2, 4),
     /^state origins: expected each origin once/,
   ],
-  ['more than 512 records', fields(4 * 513 * ONE, 4), /^state head: expected an integer below 32832/],
+  [
+    'a head beyond 512 records and all flags',
+    fields(8 * 513 * ONE, 4),
+    /^state head: expected an integer below 65664/,
+  ],
   ['a zero-length total', fields(0, 1), /^state total: expected a minimal integer encoding/],
   ['a total that is longer than the input', fields(0, 2_000_001, 0), /^state total: expected more bytes/],
   ['a TTL beyond MAX_TIME_MS', fields(2, 0, 5, 5, 2 ** 52), /^length of a TTL: expected an integer below/],

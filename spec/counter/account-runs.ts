@@ -443,7 +443,13 @@ class Run {
         return `${nameOf(period)}: ${plan} ${included}/${credited}/${over}, ${held} held`;
       });
     });
-    const byPeriod = (rows: string[]) => Map.groupBy(rows, (row) => row.split(':')[0]);
+    // A period that was cut and the one that replaced it come in either order.
+    const names = model.periods.map(nameOf);
+    const byPeriod = (rows: string[]) => {
+      const groups = Map.groupBy(rows, (row) => row.split(':')[0] as string);
+      for (const [name, group] of groups) if (names.indexOf(name) !== names.lastIndexOf(name)) group.sort();
+      return groups;
+    };
     deepStrictEqual(byPeriod(actual), byPeriod(expected));
   }
 }

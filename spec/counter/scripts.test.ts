@@ -224,14 +224,14 @@ test('ENX sets a TTL after an earlier command has made the counter expire', (t) 
   });
 });
 
-test('a counter with history that expires and is then deleted has holds that reserve nothing', (t) => {
+test('a counter with history that expires and is then deleted has its period cut', (t) => {
   const expire = { type: 'expire', expiry: { type: 'at', time: 0, keepsFirst: false }, only: [] } as const;
   const monthly: Limit = { type: 'calendar', max: 9n, calendar: 'month/1/UTC', ends: [0, 0], history: 3 };
   const { limits } = boundsAt({ ...PLAIN, limits: [monthly] }, START);
   const value = after(add(1n), hold('h', 5n, { limits }));
   const { value: expected, writes } = runScript(value, [expire, DELETE], START);
   const committed = visibleValue(applyOperation(value, ifUnchanged(value, ...writes), START).value, START);
-  t.is(observed(committed).up, 0n);
+  t.is(committed.meters[0]?.history?.status, 'cut');
   t.deepEqual(committed, expected);
 });
 

@@ -19,6 +19,7 @@ import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
+import { unsealed } from '../../src/counter/register/sealed.ts';
 import { apply, type Command, type CounterState, zero } from '../../src/counter/register/state.ts';
 import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import { counterVote } from '../../src/counter/register/vote.ts';
@@ -267,7 +268,7 @@ test('the largest lines and grants take less than 150 kB, and no summary or stor
   const adversary = new Adversary({ stored, state });
   const write = { ...add(1n), ...boundsAt(planWith(0, 1), WORST.now) };
   for (const origin of ORIGINS) adversary.send(origin, write, keyed(write, origin));
-  const { batches, entries, meters } = adversary.state;
+  const { batches, entries, meters } = unsealed(adversary.state);
   const copies = [
     ...batches.map(({ before }) => before),
     ...batches
