@@ -127,16 +127,18 @@ class Client(unittest.IsolatedAsyncioTestCase):
         rejection = ["RateLimit", "RateLimit-Policy", "Retry-After", "X-Should-Retry"]
         self.assertCountEqual(results, [f"r={left}" for left in range(25)] + [rejection] * 15)
 
-    def test_plans_are_merged_in_the_order_of_their_revisions(self):
+    def test_subscriptions_apply_in_the_order_of_their_revisions_and_overrides_on_top(self):
         name = f"org:{self.name}"
         quorate.set_plan(name, plan="team", revision=2)
-        quorate.set_plan(name, blocked=True, until=datetime(2999, 1, 1, 0, 0, 0, 123456, timezone.utc))
+        quorate.set_override(name, "fraud", blocked=True, until=datetime(2999, 1, 1, 0, 0, 0, 123456, timezone.utc))
         with self.assertRaisesRegex(OverLimit, "^blocked"):
             quorate.add(name, 1, "a")
         self.assertRaises(OverLimit, quorate.enforce, name, fail_open=True)
         with self.assertRaisesRegex(Rejected, "^plan-superseded"):
             self.scripted(lambda _: None).set_plan(name, plan="prepaid", revision=1)
-        quorate.set_plan(name, blocked=None, until=None)
+        quorate.end_override(name, "fraud", note="cleared")
+        self.assertEqual(quorate.add(name, 1, "b"), 1)
+        self.assertEqual([change["note"] for change in quorate.activity(name)], ["cleared", None, None])
         self.assertEqual(quorate.plan(name)["assignment"], {"plan": "team", "revision": 2})
 
     def test_credits_are_exact_at_any_size(self):
@@ -145,7 +147,8 @@ class Client(unittest.IsolatedAsyncioTestCase):
             quorate.grant_credits(name, self.name, amount, datetime(2999, 1, 1, tzinfo=timezone.utc))
         with quorate.holding(name, amount) as hold:
             hold.report(amount - 3)
-        self.assertEqual(quorate.credits(name)["credits"], [{"left": 3, "expires": "2999-01-01T00:00:00.000Z"}])
+        [grant] = quorate.credits(name)["grants"]
+        self.assertEqual((grant["used"], grant["left"], grant["expires"]), (amount - 3, 3, "2999-01-01T00:00:00.000Z"))
         self.assertEqual((quorate.quota(name)["remaining"], hold.value), (3, amount - 3))
         self.assertEqual(sum(row["credited"] for row in quorate.usage(name)), amount - 3)
         self.assertEqual(quorate.revoke_credits(name, self.name)["revoked"], 3)
