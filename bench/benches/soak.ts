@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/observe/explain.ts';
 import { metricsAt } from '../load/metrics.ts';
-import { descriptorsOf, diskOf, rssOf } from '../load/process-stats.ts';
+import { anonymousOf, descriptorsOf, diskOf } from '../load/process-stats.ts';
 import type { LineOf, Sampled } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
 import { interruptible } from '../resources.ts';
@@ -182,7 +182,7 @@ function reportTotals({ pools, shortLived, unknown }: Workload, plans: Plans, re
 async function storedAt({ url }: NodeProcess, { rows }: Plans) {
   const metric = await metricsAt(url);
   const [records, entries = 0] = [metric('quorate_store_records'), metric('quorate_store_keys')];
-  return { records, keys: entries - rows };
+  return { records, keys: Math.max(0, entries - rows) };
 }
 
 /** Restarts the nodes that an interrupt has left down in the middle of a fault. */
@@ -207,7 +207,11 @@ async function sampleOf(
 ): Promise<Part['nodes'][number] | null> {
   try {
     const descriptors = descriptorsOf(node.pid);
-    const [memory, disk] = [rssOf(node.pid) / MB, (diskOf(home) - plans.rows * ROW_BYTES) / MB];
+    // A node that is catching up lacks some of the lasting rows.
+    const [memory, disk] = [
+      anonymousOf(node.pid) / MB,
+      Math.max(0, diskOf(home) - plans.rows * ROW_BYTES) / MB,
+    ];
     return { name: node.id, memory, disk, descriptors, ...(await storedAt(node, plans)) };
   } catch {
     return null;
