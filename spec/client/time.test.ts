@@ -1910,7 +1910,8 @@ test.serial('a commit is given up after an hour, and the application learns of i
   await later(Promise.all([flushed, sleep(3_000)]));
   const { length } = sent;
   await recover();
-  t.deepEqual([failures, sent.length], [['a 7 outcome-unknown', 'b 7 outcome-unknown'], length]);
+  // Their retries have jitter, so either can be first.
+  t.deepEqual([failures.sort(), sent.length], [['a 7 outcome-unknown', 'b 7 outcome-unknown'], length]);
 });
 
 test.serial('a flush that is aborted gives up the pending commits, and reports them', async (t) => {
