@@ -7,41 +7,42 @@ const ALL = ['spec/**/*.test.ts'];
  * `npm run test:extended`. Every file that is not listed here is part of `npm test`.
  */
 const EXTENDED = [
-  'spec/{cli,cluster-addresses,cluster-command,examples,package,signals}.test.ts',
-  'spec/api/shadow.test.ts',
-  'spec/auth/ranks.test.ts',
+  'spec/{example-apps,examples,package}.test.ts',
+  'spec/app/cli/{counters,credits,export,failover,import,leader,local-cluster,members,program,quotas,restore,tokens,top}.test.ts',
+  'spec/app/server/*.test.ts',
+  'spec/app/signals.test.ts',
+  'spec/base/net/sockets.test.ts',
+  'spec/base/observe/{log,timing}.test.ts',
+  'spec/base/runtime/ulimit.test.ts',
   'spec/bench/*.test.ts',
   'spec/billing/*.test.ts',
   'spec/challenge/artifact.test.ts',
-  'spec/cli/{counters,credits,export,failover,import,leader,members,quotas,restore,tokens,top}.test.ts',
   'spec/client/{adapters,checker,cluster,jobs,middleware,package,plans,runtimes}.test.ts',
-  'spec/cluster/!(configuration|many).test.ts',
-  'spec/codec/{messages,state}.test.ts',
+  'spec/cluster/!(many).test.ts',
   'spec/compatibility/*.test.ts',
+  'spec/consensus/cluster/addresses.test.ts',
+  'spec/consensus/codec/{messages,state}.test.ts',
+  'spec/consensus/engine/overload.test.ts',
+  'spec/consensus/membership/changes.test.ts',
+  'spec/consensus/store/{bit-flips,check,crash,damage,exclusion,full-disk,lmdb-store,power-cut,snapshot,space}.test.ts',
+  'spec/consensus/sync/{catch-up,purge}.test.ts',
+  'spec/consensus/transport/{chaos,congestion,link,links,mesh,security}.test.ts',
   'spec/counter/{account-model,chosen,model,operation,scripts,state-size}.test.ts',
+  'spec/counter/policy/{patterns,reload,small-container}.test.ts',
   'spec/dashboard/support.test.ts',
-  'spec/engine/overload.test.ts',
-  'spec/example-apps.test.ts',
   'spec/gateways/*.test.ts',
   'spec/harness/*.test.ts',
   'spec/history/fake-service.test.ts',
-  'spec/http/{fast-path,generated-client,openapi,usage}.test.ts',
-  'spec/membership/changes.test.ts',
   'spec/mutants/*.test.ts',
-  'spec/net/sockets.test.ts',
-  'spec/observe/{log,timing}.test.ts',
-  'spec/runtime/ulimit.test.ts',
-  'spec/policy/{patterns,reload,small-container}.test.ts',
-  'spec/resp/{clients,limiters}/*.test.ts',
-  'spec/resp/{keyspace,limits,manual,migration,policies}.test.ts',
-  'spec/resp/scripts/{cache,failover}.test.ts',
-  'spec/server/*.test.ts',
+  'spec/protocols/http/{fast-path,generated-client,openapi,usage}.test.ts',
+  'spec/protocols/resp/{clients,limiters}/*.test.ts',
+  'spec/protocols/resp/{keyspace,limits,manual,migration,policies}.test.ts',
+  'spec/protocols/resp/scripts/{cache,failover}.test.ts',
+  'spec/service/api/shadow.test.ts',
+  'spec/service/auth/ranks.test.ts',
   'spec/simulation/{changes,failover,far-nodes,lifecycle,pages,partial,placement,policies,simulation,time}.test.ts',
-  'spec/store/{bit-flips,check,crash,damage,exclusion,full-disk,lmdb-store,power-cut,snapshot,space}.test.ts',
-  'spec/sync/{catch-up,purge}.test.ts',
   'spec/tla/*.test.ts',
   'spec/trace/{changes,corruptions,entries,gaps,policies,scripts,simulated,terms}.test.ts',
-  'spec/transport/{chaos,congestion,link,links,mesh,security}.test.ts',
 ];
 
 const TIERS = {
@@ -50,7 +51,7 @@ const TIERS = {
 };
 
 export default {
-  // Without a tier, as in `npx ava spec/store`, every file can be selected.
+  // Without a tier, as in `npx ava spec/consensus/store`, every file can be selected.
   files: TIERS[process.env.QUORATE_TESTS] ?? ALL,
   // The bundler strips types with a function that Node.js marks as experimental.
   nodeArguments: ['--disable-warning=ExperimentalWarning'],

@@ -11,7 +11,7 @@ import json from '@rollup/plugin-json';
 import nodeResolve from '@rollup/plugin-node-resolve';
 import { rollup } from 'rollup';
 import { installedPackage, SBOM_FILE, sbomOf } from './scripts/sbom.ts';
-import { BUILD } from './src/observe/build.ts';
+import { BUILD } from './src/base/observe/build.ts';
 
 // Node.js uses the same function to run the sources, so the bundle cannot behave differently.
 export const typescript = {
@@ -112,7 +112,7 @@ const oneByteSource = {
 const buildInfo = {
   name: 'build-info',
   load: (id) =>
-    id.endsWith('/src/observe/build.ts') ? `export const BUILD = ${JSON.stringify(BUILD)};` : null,
+    id.endsWith('/src/base/observe/build.ts') ? `export const BUILD = ${JSON.stringify(BUILD)};` : null,
 };
 
 // N-API builds work with every Node.js version. Only the Linux builds have the C library in their name.
@@ -202,7 +202,11 @@ function onwarn(warning, warn) {
 // Each dynamic import becomes a chunk, so a command loads only what it uses, and an old Node.js can report its version before it
 // has to parse the rest.
 export default {
-  input: { quorate: 'src/quorate.mjs', embedded: 'src/server/embedded.ts', child: 'src/server/child.ts' },
+  input: {
+    quorate: 'src/quorate.mjs',
+    embedded: 'src/app/server/embedded.ts',
+    child: 'src/app/server/child.ts',
+  },
   output: {
     dir: 'dist',
     format: 'es',

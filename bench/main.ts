@@ -1,6 +1,6 @@
 import { CommanderError } from 'commander';
 import { NodeProcess } from '../spec/cluster/processes.ts';
-import { explain } from '../src/observe/explain.ts';
+import { explain } from '../src/base/observe/explain.ts';
 import { chooseCode } from './load/code.ts';
 import { formatMinutes, parse } from './options.ts';
 import { requireDefaultScheduling } from './report/machine.ts';

@@ -3,7 +3,7 @@ import { statfsSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { missing } from '../spec/harness/network.ts';
-import { explain } from '../src/observe/explain.ts';
+import { explain } from '../src/base/observe/explain.ts';
 import { findProgram } from './peers/servers.ts';
 import { requireDefaultScheduling } from './report/machine.ts';
 import { requireDisk } from './resources.ts';

@@ -1,5 +1,5 @@
 /** Shows the effect of an action, and sends it once it is confirmed. */
-import type { Customer, CustomerReport, Preview } from '../src/http/routes/customers.ts';
+import type { Customer, CustomerReport, Preview } from '../src/protocols/http/routes/customers.ts';
 import { effectOf as describeOverride } from './account.ts';
 import { type Action, type Change, field } from './actions.ts';
 import { limitsOf, periodOf, scheduledChange, statusOf, termsOf } from './customer.ts';

@@ -1,5 +1,5 @@
 /** What support can do for a customer. Each action turns its form into one idempotent request, and into the preview of that. */
-import type { Customer, CustomerReport } from '../src/http/routes/customers.ts';
+import type { Customer, CustomerReport } from '../src/protocols/http/routes/customers.ts';
 import { effectOf, type Grant } from './account.ts';
 import { limitsOf, periodOf, type Status, scheduledChange, subscriptionOf, termsOf } from './customer.ts';
 import { type Child, h } from './dom.ts';

@@ -1,6 +1,6 @@
 /** The page of one counter. Under a policy, it is a customer's page, with the verdict first and the actions next. */
-import type { Details } from '../src/http/routes/activity.ts';
-import type { Customer, CustomerReport } from '../src/http/routes/customers.ts';
+import type { Details } from '../src/protocols/http/routes/activity.ts';
+import type { Customer, CustomerReport } from '../src/protocols/http/routes/customers.ts';
 import {
   ACTIVITY_HEADINGS,
   activityRow,

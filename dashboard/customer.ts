@@ -1,5 +1,5 @@
 /** The parts of a customer's page and of its row in the list. */
-import type { Customer, CustomerReport } from '../src/http/routes/customers.ts';
+import type { Customer, CustomerReport } from '../src/protocols/http/routes/customers.ts';
 import { type Child, h, textTable, wrappable } from './dom.ts';
 import { digits, duration, plural } from './format.ts';
 import {

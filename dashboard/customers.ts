@@ -1,5 +1,5 @@
 /** The Customers view: a search, the customers who were rejected last, and one page of all that match. */
-import type { Customer, SearchResults } from '../src/http/routes/customers.ts';
+import type { Customer, SearchResults } from '../src/protocols/http/routes/customers.ts';
 import { hrefOf, linkToCounter } from './counter-page.ts';
 import { badge, mainLimitOf, statusOf, usageBar } from './customer.ts';
 import { type Child, h, render, wrappable } from './dom.ts';

@@ -1,5 +1,5 @@
 /** Merges the histories that the nodes keep of their own clients' requests. It doesn't use the DOM. */
-import type { Sample } from '../src/statistics/history.ts';
+import type { Sample } from '../src/service/statistics/history.ts';
 import type { FromNodes, Point } from './model.ts';
 
 const COUNTS = ['counted', 'pending', 'rejected', 'failed', 'reads'] as const;

@@ -1,4 +1,4 @@
-import type { ClusterTop } from '../src/http/routes/dashboard.ts';
+import type { ClusterTop } from '../src/protocols/http/routes/dashboard.ts';
 import { charts } from './charts.ts';
 import { CounterPage, counterIn } from './counter-page.ts';
 import { CounterList } from './counters.ts';

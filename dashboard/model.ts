@@ -1,5 +1,5 @@
 /** Derives the dashboard's view from the nodes' status. It doesn't use the DOM, so the CLI and the tests can use it. */
-import type { Status } from '../src/http/routes/status.ts';
+import type { Status } from '../src/protocols/http/routes/status.ts';
 
 /** The serving node's response, and each peer's, or null if that peer didn't respond. */
 export interface FromNodes<T> {

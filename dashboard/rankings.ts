@@ -1,7 +1,7 @@
 /** The hottest and the most rejected counters. */
 
-import type { ClusterTop } from '../src/http/routes/dashboard.ts';
-import type { Ranked } from '../src/statistics/top.ts';
+import type { ClusterTop } from '../src/protocols/http/routes/dashboard.ts';
+import type { Ranked } from '../src/service/statistics/top.ts';
 import { linkToCounter } from './counter-page.ts';
 import { type Child, h } from './dom.ts';
 import { count, restriction } from './format.ts';

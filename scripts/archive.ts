@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { packTar } from 'modern-tar';
 import { type OutputAsset, type RollupOptions, rollup } from 'rollup';
-import { STAMP_DIRECTORY } from '../src/cli/challenge/data-directory.ts';
+import { STAMP_DIRECTORY } from '../src/app/cli/challenge/data-directory.ts';
 import { glibcVersion, isRecentGlibc, librariesOf, nodeBinary, stripped } from './native.ts';
 import { archiveRuntime, type Component, componentsIn, isGlibc, SBOM_FILE, sbomOf } from './sbom.ts';
 

@@ -11,7 +11,7 @@ const dist = join(root, 'dist');
 /** It shares no chunk with the program, so that a bundler has nothing else to copy. */
 async function buildServer(): Promise<void> {
   const { typescript }: { typescript: Plugin } = await import(join(root, 'rollup.config.mjs'));
-  const input = join(root, 'src/server/index.ts');
+  const input = join(root, 'src/app/server/index.ts');
   const build = await rollup({ input, plugins: [typescript], external: /^node:/ });
   await build.write({ file: join(dist, 'server.mjs'), format: 'es' });
   // Rollup's own replacement mistakes jsdom for a browser.

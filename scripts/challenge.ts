@@ -3,7 +3,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { buildArchive, skeleton } from './archive.ts';
 
 export async function buildChallenge(target: string): Promise<void> {
-  const input = 'src/cli/challenge/main.ts';
+  const input = 'src/app/cli/challenge/main.ts';
   const writeUp = {
     path: 'challenge.md',
     content: await readFile(new URL('../docs/challenge.md', import.meta.url)),

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { explain } from '../src/observe/explain.ts';
+import { explain } from '../src/base/observe/explain.ts';
 
 const execute = promisify(execFile);
 

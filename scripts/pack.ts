@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
-import { BUILD, packageVersionOf } from '../src/observe/build.ts';
+import { BUILD, packageVersionOf } from '../src/base/observe/build.ts';
 
 export const PACKAGE_VERSION = packageVersionOf(BUILD);
 

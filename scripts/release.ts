@@ -61,7 +61,7 @@ npm(client, 'run', 'prepack');
 for (const directory of [root, client]) pack(directory, target);
 const bundled = componentsIn(await readFile(join(root, 'dist', SBOM_FILE), 'utf8'));
 await writeFile(join(target, `quorate-${PACKAGE_VERSION}.cdx.json`), sbomOf([...bundled, ...npmRuntime()]));
-const contents = { folder, input: 'src/main.ts', files: await files() };
+const contents = { folder, input: 'src/app/main.ts', files: await files() };
 const sbom = await buildArchive(join(target, `${folder}.tar.gz`), contents);
 await writeFile(join(target, `${folder}.cdx.json`), sbom);
 

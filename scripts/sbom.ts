@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };
-import { BUILD } from '../src/observe/build.ts';
+import { BUILD } from '../src/base/observe/build.ts';
 import { nodeBinary } from './native.ts';
 
 export const SBOM_FILE = 'sbom.cdx.json';

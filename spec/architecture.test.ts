@@ -2,58 +2,44 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import test from 'ava';
 
-/** The folders and top-level files of src, the dashboard and the client. Each may import only the ones after it. */
-const LAYERS = [
-  'main',
-  'cli',
-  'dashboard',
-  'server',
-  'node',
-  'grpc',
-  'http',
-  'resp',
-  'lua',
-  'auth',
-  'membership',
-  'backup',
-  'statistics',
-  'api',
-  'settings',
-  'sync',
-  'trace',
-  'engine',
-  'transport',
-  'store',
-  'codec',
-  'cluster',
-  'policy',
-  'counter',
-  'paxos',
-  'security',
-  'overload',
-  'net',
-  'runtime',
-  'observe',
-  'bytes',
-  'error-codes',
-  'limits',
+/**
+ * The six layers of src with their parts, and the dashboard and the client. Each entry may import only the ones after it.
+ * A part is a folder or a file. The state machine is one part, apart from its policies.
+ */
+const PARTS = [
+  ...['app/main', 'app/cli', 'dashboard', 'app/server', 'app/node'],
+  ...['protocols/grpc', 'protocols/http', 'protocols/resp', 'protocols/lua'],
+  ...['service/counter-core', 'service/auth', 'service/backup', 'service/statistics', 'service/api'],
+  ...['service/settings', 'service/trace'],
+  ...['counter/policy', 'counter'],
+  ...['consensus/core', 'consensus/membership', 'consensus/sync', 'consensus/engine', 'consensus/transport'],
+  ...['consensus/store', 'consensus/codec', 'consensus/cluster', 'consensus/register', 'consensus/paxos'],
+  ...['base/security', 'base/overload', 'base/net', 'base/runtime', 'base/observe'],
+  ...['base/bytes', 'base/error-codes', 'base/limits'],
   'client',
 ];
 
-const PROTOCOLS = ['grpc', 'http', 'resp'];
+const PROTOCOLS = ['protocols/grpc', 'protocols/http', 'protocols/resp'];
 
 /** The files of the dashboard that the CLI shares, so that both describe a cluster and a plan in the same words. */
 const SHARED_WITH_CLI = /^\.\.\/dashboard\/(account|format|health|model|plan)\.ts$/;
 
 /** Code that only computes, so it behaves the same in the server, the simulator and the trace checker. */
-const PURE = ['paxos', 'counter', 'cluster', 'bytes', 'limits'];
+const PURE = [
+  'counter',
+  'consensus/cluster',
+  'consensus/register',
+  'consensus/paxos',
+  'base/bytes',
+  'base/limits',
+];
 
 /** We use only their pure functions. */
 const PURE_PACKAGES = ['ipaddr.js', 'node:buffer', 'node:net', 'temporal-polyfill'];
 
 /** Code that the simulator runs. It receives its clock, its random numbers and its I/O as arguments. */
 const DETERMINISTIC =
-  /^(engine\/|sync\/|store\/store\.ts|node\/core\.ts|membership\/(members|next-configuration)\.ts)/;
+  /^(service\/counter-core|service\/api\/(entry-lists|horizon)|consensus\/(engine\/.*|sync\/.*|store\/store|core|membership\/(members|next-configuration)))\.ts$/;
 
 /** A quoted word, such as the durability 'process', is not a global. A given time can be converted to a date. */
 const IMPURE =
@@ -65,7 +51,7 @@ const root = join(import.meta.dirname, '../src');
 
 interface Source {
   readonly path: string;
-  readonly layer: string;
+  readonly part: string;
   /** Without comments. */
   readonly code: string;
   readonly imports: readonly string[];
@@ -81,15 +67,16 @@ const sourcesIn = (folder: string): readonly Source[] =>
       const imports = [...code.matchAll(/(?:\bfrom|\bimport\(?)\s*'([^']+)'/g)].flatMap(
         ([, name]) => name ?? [],
       );
-      return { path, layer: layerOf(path), code, imports };
+      return { path, part: partOf(path), code, imports };
     });
 
 const sources = sourcesIn('.');
 const layered = [...sources, ...sourcesIn('../dashboard'), ...sourcesIn('../client/src')];
 
-/** `paxos/ballot.ts` is in the layer `paxos`, `../dashboard/main.ts` in `dashboard`, and `main.ts` is a layer by itself. */
-function layerOf(path: string): string {
-  return path.replace('../', '').split('/')[0]?.replace(/\.ts$/, '') ?? path;
+/** `consensus/paxos/ballot.ts` is in the part `consensus/paxos`, and `../dashboard/main.ts` in `dashboard`. */
+function partOf(path: string): string {
+  const inner = `${path.replace('../', '').replace(/\.ts$/, '')}/`;
+  return PARTS.find((part) => inner.startsWith(`${part}/`)) ?? path;
 }
 
 /** The path of the module that the file at `path` imports as `name`. */
@@ -97,10 +84,10 @@ function resolved(path: string, name: string): string {
   return relative(root, join(root, dirname(path), name));
 }
 
-/** The layer of the module that `source` imports as `name`; null for a package or a JSON file. */
-function importedLayer({ path }: Source, name: string): string | null {
+/** The part of the module that `source` imports as `name`; null for a package or a JSON file. */
+function importedPart({ path }: Source, name: string): string | null {
   const target = resolved(path, name);
-  return name.startsWith('.') && target.endsWith('.ts') ? layerOf(target) : null;
+  return name.startsWith('.') && target.endsWith('.ts') ? partOf(target) : null;
 }
 
 test('the import scanner finds the source files and their imports', (t) => {
@@ -108,11 +95,11 @@ test('the import scanner finds the source files and their imports', (t) => {
   t.true(sources.flatMap(({ imports }) => imports).length > 150);
 });
 
-test('imports only point down the list of layers', (t) => {
-  t.deepEqual([...new Set(layered.map(({ layer }) => layer))].sort(), LAYERS.toSorted());
+test('imports only point down the list of layers and their parts', (t) => {
+  t.deepEqual([...new Set(layered.map(({ part }) => part))].sort(), PARTS.toSorted());
   const importsUpward = (source: Source) =>
     source.imports.some(
-      (name) => LAYERS.indexOf(importedLayer(source, name) ?? source.layer) < LAYERS.indexOf(source.layer),
+      (name) => PARTS.indexOf(importedPart(source, name) ?? source.part) < PARTS.indexOf(source.part),
     );
   t.deepEqual(
     layered
@@ -123,10 +110,10 @@ test('imports only point down the list of layers', (t) => {
   );
 });
 
-/** The imports that reach into another layer. */
+/** The imports that reach into another part. */
 const crossings = layered.flatMap((source) =>
   source.imports.flatMap((name) => {
-    const [from, to] = [source.layer, importedLayer(source, name)];
+    const [from, to] = [source.part, importedPart(source, name)];
     if (to === null || to === from) return [];
     const isOfTypes = new RegExp(`^import type [^;]*'${name}';`, 'm').test(source.code);
     const target = resolved(source.path, name);
@@ -137,7 +124,11 @@ const crossings = layered.flatMap((source) =>
 test("only the node uses a protocol's code, and clients use only the types of its responses", (t) => {
   for (const { from, to, isOfTypes, text } of crossings)
     if (PROTOCOLS.includes(to))
-      t.true(from === 'node' || (isOfTypes && to === 'http' && ['cli', 'dashboard'].includes(from)), text);
+      t.true(
+        from === 'app/node' ||
+          (isOfTypes && to === 'protocols/http' && ['app/cli', 'dashboard'].includes(from)),
+        text,
+      );
 });
 
 test('the dashboard imports only types from src, and the CLI only the files that they share', (t) => {
@@ -149,18 +140,24 @@ test('the dashboard imports only types from src, and the CLI only the files that
 
 test('nothing above `execute` sees a vote or a ballot', (t) => {
   // These run below it: they translate the core's replies, format a slot and read the store.
-  const below = ['api/reasons.ts', 'api/slot.ts', 'backup/export.ts'];
-  const above = LAYERS.slice(0, LAYERS.indexOf('api') + 1).filter(
-    (one) => !['node', 'membership'].includes(one),
+  const below = [
+    'api/entry-lists.ts',
+    'api/horizon.ts',
+    'api/reasons.ts',
+    'api/slot.ts',
+    'backup/export.ts',
+  ].map((path) => `service/${path}`);
+  const above = PARTS.slice(0, PARTS.indexOf('service/api') + 1).filter(
+    (one) => !['app/node', 'service/counter-core'].includes(one),
   );
-  for (const { path, layer, code } of layered)
-    if (above.includes(layer) && !below.includes(path))
+  for (const { path, part, code } of layered)
+    if (above.includes(part) && !below.includes(path))
       t.is(/\w*([vV]ote(?!r)|[bB]allot(?!\.ts))\w*/.exec(code)?.[0], undefined, path);
 });
 
-test('other layers load gRPC only with a dynamic import', (t) => {
+test('other parts load gRPC only with a dynamic import', (t) => {
   const staticImport = /^(?:import|export) (?!type )[^;(]*'[^']*grpc\/[^']*';/m;
-  const offenders = sources.filter(({ layer, code }) => layer !== 'grpc' && staticImport.test(code));
+  const offenders = sources.filter(({ part, code }) => part !== 'protocols/grpc' && staticImport.test(code));
   t.deepEqual(
     offenders.map(({ path }) => path),
     [],
@@ -215,7 +212,7 @@ test("only the kinds and the protocol bindings compare an operation's type", (t)
   // The content of an entry can have the type 'hold' or 'grant' too.
   const ofContent = /\b(content|hold|decoded)\??\.type [!=]== '(hold|grant)'/g;
   const offenders = sources
-    .filter((source) => !isKind(source) && !['http', 'resp'].includes(source.layer))
+    .filter((source) => !isKind(source) && !['protocols/http', 'protocols/resp'].includes(source.part))
     .flatMap(({ path, code }) =>
       (code.replace(ofContent, '').match(comparison) ?? []).map((found) => `${path}: ${found}`),
     );
@@ -223,9 +220,9 @@ test("only the kinds and the protocol bindings compare an operation's type", (t)
 });
 
 test('pure code imports only pure code', (t) => {
-  for (const source of sources.filter(({ layer }) => PURE.includes(layer))) {
+  for (const source of sources.filter(({ part }) => PURE.includes(part))) {
     for (const name of source.imports) {
-      const other = importedLayer(source, name);
+      const other = importedPart(source, name);
       const isPure = other === null ? PURE_PACKAGES.includes(name) : PURE.includes(other);
       t.true(isPure, `${source.path} imports ${name}`);
     }
@@ -233,7 +230,7 @@ test('pure code imports only pure code', (t) => {
 });
 
 test('pure code uses no promises, clocks, randomness or logging', (t) => {
-  for (const { path, code } of sources.filter(({ layer }) => PURE.includes(layer))) {
+  for (const { path, code } of sources.filter(({ part }) => PURE.includes(part))) {
     t.is(IMPURE.exec(code)?.[0], undefined, path);
     t.is(ASYNC.exec(code)?.[0], undefined, path);
   }
@@ -253,7 +250,7 @@ test('only the command line exits the process', (t) => {
   const exiting = sources.filter(({ code }) => /\bprocess\.exit\b/.test(code));
   t.deepEqual(
     exiting.map(({ path }) => path),
-    ['cli/exit.ts', 'cli/run.ts'],
+    ['app/cli/exit.ts', 'app/cli/run.ts'],
   );
 });
 

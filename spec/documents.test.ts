@@ -2,9 +2,9 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
 import type { Command } from 'commander';
-import { program } from '../src/cli/program.ts';
-import { ERRORS, PEER_REJECTED } from '../src/error-codes.ts';
-import { settingOptions } from '../src/settings.ts';
+import { program } from '../src/app/cli/program.ts';
+import { ERRORS, PEER_REJECTED } from '../src/base/error-codes.ts';
+import { settingOptions } from '../src/service/settings.ts';
 
 const root = join(import.meta.dirname, '..');
 const read = (path: string) => readFileSync(join(root, path), 'utf8');

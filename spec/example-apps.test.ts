@@ -12,11 +12,11 @@ import { text } from 'node:stream/consumers';
 import { setDefaultCACertificates } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { parse } from 'yaml';
-import { quorate } from './cli/quorate.ts';
+import { quorate } from './app/cli/quorate.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './cluster/processes.ts';
+import { temporaryDirectory } from './consensus/store/temporary.ts';
 import { slow } from './extent.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
-import { temporaryDirectory } from './store/temporary.ts';
 
 const root = join(import.meta.dirname, '..');
 const sections = readFileSync(join(root, 'examples/README.md'), 'utf8').split(/^## /m);

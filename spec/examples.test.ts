@@ -9,11 +9,11 @@ import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
-import { parsePolicies } from '../src/policy/file.ts';
+import { parsePolicies } from '../src/counter/policy/file.ts';
 import { LAUNCHER } from './built.ts';
 import { eventually, freePorts, ProcessCluster } from './cluster/processes.ts';
+import { temporaryDirectory } from './consensus/store/temporary.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
-import { temporaryDirectory } from './store/temporary.ts';
 
 const root = join(import.meta.dirname, '..');
 const read = (path: string) => readFileSync(join(root, path), 'utf8');

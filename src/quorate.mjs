@@ -25,7 +25,7 @@ if (basename(dirname) === 'src') {
   const http = process.getBuiltinModule('node:http');
   for (const name of ['WebSocket', 'CloseEvent', 'MessageEvent']) Reflect.deleteProperty(http, name);
 }
-await import('./main.ts').catch((error) => {
+await import('./app/main.ts').catch((error) => {
   if (error.code !== 'unsupported-platform') throw error;
   console.error(error.message);
   process.exit(1);

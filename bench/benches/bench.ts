@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { NodeProcess } from '../../spec/cluster/processes.ts';
-import { explain } from '../../src/observe/explain.ts';
+import { explain } from '../../src/base/observe/explain.ts';
 import { type QuorateOptions, RunningQuorate } from '../load/quorate.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
 import type { Report } from '../report/report.ts';

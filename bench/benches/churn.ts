@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
-import { explain } from '../../src/observe/explain.ts';
+import { explain } from '../../src/base/observe/explain.ts';
 import { closedLoop } from '../load/closed-loop.ts';
 import { CLIENTS, KeySpace, PIPELINE } from '../load/key-space.ts';
 import { type Measured, merge, perCommand, perSecond, type Worker } from '../load/measured.ts';

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { missing } from '../../spec/harness/network.ts';
-import { LoadClient } from '../../src/cli/load-client.ts';
+import { LoadClient } from '../../src/app/cli/load-client.ts';
 import { meanwhile } from '../load/closed-loop.ts';
 import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { type Gap, Gaps, sorted } from '../load/gaps.ts';

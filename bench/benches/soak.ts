@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
-import { explain } from '../../src/observe/explain.ts';
+import { explain } from '../../src/base/observe/explain.ts';
 import { metricsAt } from '../load/metrics.ts';
 import { anonymousOf, descriptorsOf, diskOf } from '../load/process-stats.ts';
 import type { LineOf, Sampled } from '../report/line.ts';

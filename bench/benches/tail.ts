@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { explain } from '../../src/observe/explain.ts';
-import { DATA_FILE } from '../../src/store/lmdb-store.ts';
+import { explain } from '../../src/base/observe/explain.ts';
+import { DATA_FILE } from '../../src/consensus/store/lmdb-store.ts';
 import { otherCode, THIS_CODE } from '../load/code.ts';
 import { CLIENTS, formatCounters, KeySpace } from '../load/key-space.ts';
 import type { RunningQuorate } from '../load/quorate.ts';

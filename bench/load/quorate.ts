@@ -1,5 +1,5 @@
 import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
-import { LoadClient, type LoadResponse } from '../../src/cli/load-client.ts';
+import { LoadClient, type LoadResponse } from '../../src/app/cli/load-client.ts';
 import type { PeerClient, SummingPeer } from '../peers/peer.ts';
 import { type Address, openCounting, type RunningResp } from '../peers/resp.ts';
 import { leaderAmong } from './metrics.ts';

@@ -1,6 +1,6 @@
 /** What several benchmarks send to a cluster. */
 import { RedisStore } from 'rate-limit-redis';
-import type { LoadClient, LoadResponse } from '../../src/cli/load-client.ts';
+import type { LoadClient, LoadResponse } from '../../src/app/cli/load-client.ts';
 import { type Address, RespClient } from '../peers/resp.ts';
 import { PolicyFile } from '../soak/policy-file.ts';
 import type { RunningQuorate } from './quorate.ts';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { quorate } from '../../spec/cli/quorate.ts';
+import { quorate } from '../../spec/app/cli/quorate.ts';
 import { withResource } from '../resources.ts';
 
 export interface Tokens {

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
-import { LoadClient, type LoadResponse } from '../../src/cli/load-client.ts';
+import { LoadClient, type LoadResponse } from '../../src/app/cli/load-client.ts';
 import type { PeerClient } from '../peers/peer.ts';
 
 /** A client reconnects to a random node after this many requests. */

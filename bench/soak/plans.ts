@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
-import { MAX_HISTORY } from '../../src/limits.ts';
+import { MAX_HISTORY } from '../../src/base/limits.ts';
 import { keyHeader } from '../load/requests.ts';
 import { Accounts } from './accounts.ts';
 import { ACCEPT_JSON, type FailoverClient } from './client.ts';

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { DATA_FILE } from '../../src/store/lmdb-store.ts';
+import { DATA_FILE } from '../../src/consensus/store/lmdb-store.ts';
 import { KeySpaceLoad, PIPELINE } from '../load/key-space.ts';
 import { succeed } from '../load/quorate.ts';
 import { forEach, MAX } from '../load/requests.ts';

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { uuidAt } from '../../spec/counter/uuids.ts';
-import type { LoadClient } from '../../src/cli/load-client.ts';
+import type { LoadClient } from '../../src/app/cli/load-client.ts';
 import { formatCounters, type KeySpaceSize, PIPELINE } from '../load/key-space.ts';
 import { keyHeader, LIMIT, MAX, sendBatch } from '../load/requests.ts';
 import { billingPostgresql, postgresql } from '../peers/postgresql.ts';

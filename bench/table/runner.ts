@@ -1,7 +1,7 @@
 /** Runs rows of the table: starts their servers, warms them up, measures the rows in turn, and verifies their sums. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { DATA_FILE } from '../../src/store/lmdb-store.ts';
+import { DATA_FILE } from '../../src/consensus/store/lmdb-store.ts';
 import { type Bench, type Settings, START_SECONDS, withPeer, withQuorate } from '../benches/bench.ts';
 import { alternate, type Load, type Named } from '../load/alternate.ts';
 import { meanwhile } from '../load/closed-loop.ts';

@@ -55,7 +55,7 @@ async function shouldRateLimit({ host, ports, ca, token }: Target, user: string)
   const { stdout } = await execute('grpcurl', [
     ...(ca ? ['-cacert', ca] : ['-plaintext']),
     ...bearer(token),
-    ...['-import-path', join(root, 'src/grpc'), '-proto', 'rate-limit.proto'],
+    ...['-import-path', join(root, 'src/protocols/grpc'), '-proto', 'rate-limit.proto'],
     ...['-d', JSON.stringify({ domain: btoa('example'), descriptors: [{ entries }] })],
     `${host}:${ports.grpc}`,
     'envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit',

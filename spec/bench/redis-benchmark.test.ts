@@ -4,7 +4,7 @@ import { parse, RedisBenchmark } from '../../bench/load/redis-benchmark.ts';
 import { WrongSum } from '../../bench/load/sums.ts';
 import { openCounting } from '../../bench/peers/resp.ts';
 import { findProgram } from '../../bench/peers/servers.ts';
-import { serveResp } from '../resp/harness.ts';
+import { serveResp } from '../protocols/resp/harness.ts';
 
 const program = await findProgram('redis-benchmark');
 const installed = program === null ? test.skip : test;

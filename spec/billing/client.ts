@@ -6,8 +6,8 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually } from '../cluster/processes.ts';
-import { GrpcClient, hit } from '../grpc/client.ts';
 import type { SeededRandom } from '../history/random.ts';
+import { GrpcClient, hit } from '../protocols/grpc/client.ts';
 import type { Site, SiteNode } from './site.ts';
 import { type Customer, LIMITS, type Listed, type PlanName, type Write } from './verdict.ts';
 

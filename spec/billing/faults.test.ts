@@ -5,12 +5,12 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { FINAL_AFTER_MS } from '../../src/limits.ts';
+import { FINAL_AFTER_MS } from '../../src/base/limits.ts';
 import { eventually } from '../cluster/processes.ts';
+import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { slowTest } from '../extent.ts';
 import { missing } from '../harness/network.ts';
 import { SeededRandom } from '../history/random.ts';
-import { temporaryDirectory } from '../store/temporary.ts';
 import { Client, INTERFACES, nameOf } from './client.ts';
 import { hasPython, type Invoice, invoicesIn, runJob } from './job.ts';
 import { FAULTS, Site, type SiteNode } from './site.ts';

@@ -4,9 +4,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { parsePolicies } from '../../src/policy/file.ts';
-import { ask, serve } from '../http/harness.ts';
-import { temporaryDirectory } from '../store/temporary.ts';
+import { parsePolicies } from '../../src/counter/policy/file.ts';
+import { temporaryDirectory } from '../consensus/store/temporary.ts';
+import { ask, serve } from '../protocols/http/harness.ts';
 import { hasPython, invoicesIn, runJob } from './job.ts';
 
 const jobTest = hasPython ? test.serial : test.serial.skip;

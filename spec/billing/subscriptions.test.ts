@@ -1,7 +1,7 @@
 /** Ordinary lives of subscribers on three real nodes. Version 1.2 billed each of them wrongly. */
 import { setTimeout as stall } from 'node:timers/promises';
 import test from 'ava';
-import { quorate } from '../cli/quorate.ts';
+import { quorate } from '../app/cli/quorate.ts';
 import { eventually, type NodeProcess } from '../cluster/processes.ts';
 import { CalendarCluster } from './calendar-cluster.ts';
 

@@ -1,8 +1,8 @@
 /** What support does to customers during two months, and what that leaves on their invoices. */
 import test from 'ava';
-import { quorate } from '../cli/quorate.ts';
+import { quorate } from '../app/cli/quorate.ts';
 import type { NodeProcess } from '../cluster/processes.ts';
-import { descriptor, rateLimitClient } from '../grpc/rate-limit-client.ts';
+import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
 import { CalendarCluster } from './calendar-cluster.ts';
 
 const POLICIES = `policies:

@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../client/src/quorate.ts';
-import { usage } from '../../src/cli/usage.ts';
-import { parsePolicies } from '../../src/policy/file.ts';
-import { ask, serve } from '../http/harness.ts';
-import { temporaryDirectory } from '../store/temporary.ts';
+import { usage } from '../../src/app/cli/usage.ts';
+import { parsePolicies } from '../../src/counter/policy/file.ts';
+import { temporaryDirectory } from '../consensus/store/temporary.ts';
+import { ask, serve } from '../protocols/http/harness.ts';
 import { hasPython, invoicesIn, runJob } from './job.ts';
 
 const FEBRUARY = Date.UTC(2027, 1, 1);

@@ -1,5 +1,5 @@
 /** Judges what the clients saw and what was billed. Times are those of the nodes' wall clocks, in milliseconds. */
-import { MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
+import { MAX_CLOCK_SKEW_MS } from '../../src/base/limits.ts';
 
 /** Each plan's monthly limit. */
 export const LIMITS = {

@@ -17,10 +17,10 @@ import test, { type ExecutionContext } from 'ava';
 import { unpackTar } from 'modern-tar';
 import { glibcVersion, isRecentGlibc } from '../../scripts/native.ts';
 import { componentsIn } from '../../scripts/sbom.ts';
-import { STAMP_DIRECTORY } from '../../src/cli/challenge/data-directory.ts';
+import { STAMP_DIRECTORY } from '../../src/app/cli/challenge/data-directory.ts';
 import { artifact, bundle, hasArtifact } from '../built.ts';
 import { slow } from '../extent.ts';
-import { command } from '../resp/harness.ts';
+import { command } from '../protocols/resp/harness.ts';
 import { type Environment, type Network, obstacle, type Program, Site, UID } from './isolation.ts';
 
 const EXECUTABLE = './challenge/bin/challenge-executable';

@@ -20,7 +20,7 @@ import {
   chooseDirectory,
   extractionKeys,
   STAMP_DIRECTORY,
-} from '../../src/cli/challenge/data-directory.ts';
+} from '../../src/app/cli/challenge/data-directory.ts';
 
 const uid = process.getuid?.() ?? 0;
 

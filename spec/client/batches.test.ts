@@ -1,8 +1,8 @@
 import test from 'ava';
 import { MAX_ATTEMPTS_IN_FLIGHT, MAX_BATCH } from '../../client/src/limits.ts';
 import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
-import { Authenticator } from '../../src/auth/authenticator.ts';
-import { tokensOf } from '../auth/access.ts';
+import { Authenticator } from '../../src/service/auth/authenticator.ts';
+import { tokensOf } from '../service/auth/access.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 const PATIENT = { timeout: 60_000, attemptTimeout: 30_000 };

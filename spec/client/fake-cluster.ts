@@ -1,12 +1,12 @@
 /** An in-process cluster: a real HTTP server and service on each node, with faults between them and the cores. */
 import type { ExecutionContext } from 'ava';
-import { NO_TOKENS } from '../../src/auth/access.ts';
-import { Authenticator } from '../../src/auth/authenticator.ts';
 import type { Key } from '../../src/counter/entries/entry.ts';
 import type { AnyOperation, BatchedOperation } from '../../src/counter/operation.ts';
-import { TestCluster } from '../engine/test-cluster.ts';
-import { serve } from '../http/harness.ts';
-import type { Call } from '../node/test-service.ts';
+import { NO_TOKENS } from '../../src/service/auth/access.ts';
+import { Authenticator } from '../../src/service/auth/authenticator.ts';
+import type { Call } from '../app/node/test-service.ts';
+import { TestCluster } from '../consensus/engine/test-cluster.ts';
+import { serve } from '../protocols/http/harness.ts';
 
 export interface Received {
   /** The index of the node that received the request. */

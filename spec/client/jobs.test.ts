@@ -8,8 +8,8 @@ import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { HoldEnded, OutOfBounds, Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
 import { ProcessCluster } from '../cluster/processes.ts';
+import { createDirectory } from '../consensus/store/temporary.ts';
 import { uuidAt } from '../counter/uuids.ts';
-import { createDirectory } from '../store/temporary.ts';
 
 const directory = await createDirectory();
 const file = join(directory, 'policies.yaml');

@@ -1,9 +1,9 @@
 /** The client is a separate package, so it repeats the limits of a node that it depends on. */
 import test from 'ava';
 import * as client from '../../client/src/limits.ts';
-import { SCAN_TICKS } from '../../src/engine/entry-lists.ts';
-import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/http/routes/watch.ts';
-import * as node from '../../src/limits.ts';
+import * as node from '../../src/base/limits.ts';
+import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/protocols/http/routes/watch.ts';
+import { SCAN_TICKS } from '../../src/service/api/entry-lists.ts';
 
 const RELATIONS = {
   'the client and a node allow the same names': client.MAX_NAME_BYTES === node.MAX_NAME_BYTES,

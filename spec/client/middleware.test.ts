@@ -22,7 +22,7 @@ import {
   type Rejection,
 } from '../../client/src/quorate.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
-import { createDirectory } from '../store/temporary.ts';
+import { createDirectory } from '../consensus/store/temporary.ts';
 import { overloaded } from './scripted.ts';
 
 const LIMIT = 10;

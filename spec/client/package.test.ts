@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setDefaultCACertificates } from 'node:tls';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { quorate } from '../cli/quorate.ts';
+import { quorate } from '../app/cli/quorate.ts';
 import { ProcessCluster } from '../cluster/processes.ts';
 import { blocksOf } from '../markdown.ts';
 import { FakeCluster } from './fake-cluster.ts';
@@ -50,7 +50,7 @@ test.before(async () => {
     'native/env.sh',
     'package.json',
     'scripts/pack.ts',
-    'src/observe/build.ts',
+    'src/base/observe/build.ts',
     'tsconfig.json',
   ])
     await cp(join(root, path), join(clone, path), { recursive: true });

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { NoPlan, NotCounted, OutOfBounds, Quorate } from '../../client/src/quorate.ts';
-import { quorate as cli } from '../cli/quorate.ts';
+import { quorate as cli } from '../app/cli/quorate.ts';
 import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 
 const POLICIES = `policies:

@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { Node } from '../../client/src/node.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
-import { Authenticator } from '../../src/auth/authenticator.ts';
-import { listOf, tokensOf } from '../auth/access.ts';
+import { Authenticator } from '../../src/service/auth/authenticator.ts';
+import { listOf, tokensOf } from '../service/auth/access.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 const RIGHTS = { shop: { read: ['shop/'], add: ['shop/'] } };

@@ -2,7 +2,7 @@ import { cp, rm } from 'node:fs/promises';
 import test, { type ExecutionContext } from 'ava';
 import { diagnose } from '../../dashboard/health.ts';
 import { Model } from '../../dashboard/model.ts';
-import { quorate } from '../cli/quorate.ts';
+import { quorate } from '../app/cli/quorate.ts';
 import { slowTest } from '../extent.ts';
 import {
   configOf,

@@ -2,8 +2,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { slowTest } from '../extent.ts';
-import { temporaryDirectory } from '../store/temporary.ts';
 import { settle } from './keyed-load.ts';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 

@@ -2,10 +2,10 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { openLmdbStore } from '../../src/store/lmdb-store.ts';
-import { countersIn, fileWith } from '../cli/backups.ts';
-import { quorate } from '../cli/quorate.ts';
-import { nothing, persist } from '../store/samples.ts';
+import { openLmdbStore } from '../../src/consensus/store/lmdb-store.ts';
+import { countersIn, fileWith } from '../app/cli/backups.ts';
+import { quorate } from '../app/cli/quorate.ts';
+import { nothing, persist } from '../consensus/store/samples.ts';
 import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 toleratePauses();

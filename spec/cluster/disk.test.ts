@@ -1,10 +1,10 @@
 import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { mountDisk, resizeDisk } from '../consensus/store/disk.ts';
+import { firstLine, start } from '../consensus/store/programs/child.ts';
+import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { slowTest } from '../extent.ts';
-import { mountDisk, resizeDisk } from '../store/disk.ts';
-import { firstLine, start } from '../store/programs/child.ts';
-import { temporaryDirectory } from '../store/temporary.ts';
 import { LONG_AMOUNT, rotateJournal } from './journal.ts';
 import { eventually, freePorts, NodeProcess, ProcessCluster } from './processes.ts';
 

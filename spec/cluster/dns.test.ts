@@ -6,8 +6,8 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import type { ConfigReport } from '../../src/api/service.ts';
-import { LOOKUPS_PER_PROCESS } from '../../src/net/system-lookup.ts';
+import { LOOKUPS_PER_PROCESS } from '../../src/base/net/system-lookup.ts';
+import type { ConfigReport } from '../../src/service/api/service.ts';
 import { eventually, NodeProcess, ProcessCluster } from './processes.ts';
 
 const canMount =

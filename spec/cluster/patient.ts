@@ -3,10 +3,10 @@
  * gives up on a peer, because a busy machine can pause any process for that long. A killed peer is still noticed at once.
  */
 import { registerHooks } from 'node:module';
-import type * as topology from '../../src/cluster/topology.ts';
-import type * as dashboard from '../../src/http/routes/dashboard.ts';
-import type * as limits from '../../src/limits.ts';
-import type * as clones from '../../src/membership/clone-detection.ts';
+import type * as limits from '../../src/base/limits.ts';
+import type * as topology from '../../src/consensus/cluster/topology.ts';
+import type * as clones from '../../src/consensus/membership/clone-detection.ts';
+import type * as dashboard from '../../src/protocols/http/routes/dashboard.ts';
 
 const FACTOR = 10;
 const TIMEOUTS: readonly (keyof (typeof limits & typeof clones & typeof dashboard & typeof topology))[] = [

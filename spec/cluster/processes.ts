@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { MALLOC_SETTINGS } from '../../src/runtime/node-command.ts';
+import { MALLOC_SETTINGS } from '../../src/base/runtime/node-command.ts';
 import { LAUNCHER } from '../built.ts';
 import type { Operation } from '../history/operation.ts';
 import { examineTraces } from '../trace/examine.ts';

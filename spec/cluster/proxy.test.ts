@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/http/routes/watch.ts';
+import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/protocols/http/routes/watch.ts';
 import { isFull } from '../extent.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 import { isInstalled, PROXIES, type ProxyProgram, runProxy, snippetOf } from './proxies.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { SOURCE_LAUNCHER } from '../built.ts';
-import { temporaryDirectory } from '../store/temporary.ts';
+import { temporaryDirectory } from '../consensus/store/temporary.ts';
 
 /** How often Node.js starts for a node of the checkout. The node exits right after loading, because it lacks its policy file. */
 async function startsOf(t: ExecutionContext, cache?: string, flags: string[] = []): Promise<number> {

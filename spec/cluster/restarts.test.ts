@@ -1,8 +1,8 @@
 /** What the clients of a node see when it is restarted. */
 import ava, { type ExecutionContext } from 'ava';
-import { SHOULD_RATE_LIMIT } from '../../src/grpc/methods.ts';
-import { framed, GrpcClient, hit } from '../grpc/client.ts';
-import { connectRaw } from '../net/raw-client.ts';
+import { SHOULD_RATE_LIMIT } from '../../src/protocols/grpc/methods.ts';
+import { connectRaw } from '../base/net/raw-client.ts';
+import { framed, GrpcClient, hit } from '../protocols/grpc/client.ts';
 import {
   eventually,
   grpcFlags,

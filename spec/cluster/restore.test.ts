@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import type { CounterRecord } from '../../src/backup/records.ts';
+import type { CounterRecord } from '../../src/service/backup/records.ts';
+import { backupOf, countersIn, fileWith } from '../app/cli/backups.ts';
+import { quorate } from '../app/cli/quorate.ts';
+import { connectRaw } from '../base/net/raw-client.ts';
 import { hasPython, invoicesIn, runJob } from '../billing/job.ts';
 import { LAUNCHER } from '../built.ts';
-import { backupOf, countersIn, fileWith } from '../cli/backups.ts';
-import { quorate } from '../cli/quorate.ts';
-import { descriptor, rateLimitClient } from '../grpc/rate-limit-client.ts';
-import { connectRaw } from '../net/raw-client.ts';
+import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
 import {
   eventually,
   grpcFlags,

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { connectTo, evalOn } from '../resp/scripts/cluster.ts';
+import { connectTo, evalOn } from '../protocols/resp/scripts/cluster.ts';
 import { freePorts, ProcessCluster } from './processes.ts';
 
 const REQUESTS = 20;

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { setDefaultCACertificates } from 'node:tls';
-import { quorate } from '../cli/quorate.ts';
+import { quorate } from '../app/cli/quorate.ts';
 import { slowTest } from '../extent.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 

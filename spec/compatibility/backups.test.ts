@@ -2,10 +2,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import { importCounters } from '../../src/cli/import.ts';
-import { parsePolicies } from '../../src/policy/file.ts';
-import { backupOf, recordsIn } from '../cli/backups.ts';
-import { serve } from '../http/harness.ts';
+import { importCounters } from '../../src/app/cli/import.ts';
+import { parsePolicies } from '../../src/counter/policy/file.ts';
+import { backupOf, recordsIn } from '../app/cli/backups.ts';
+import { serve } from '../protocols/http/harness.ts';
 import { FEATURES, POLICIES, reportAt, send } from './scenario.ts';
 
 const RELEASES = join(import.meta.dirname, 'releases');

@@ -2,7 +2,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
-import { DOCUMENT } from '../../src/http/openapi/document.ts';
+import { DOCUMENT } from '../../src/protocols/http/openapi/document.ts';
 import { commandLineOf, documentedMetrics, nameBreaks } from './names.ts';
 import { compact, type Document, expand, openApiBreaks } from './openapi.ts';
 import { declarationsOf, parseDeclarations, typeBreaks } from './types.ts';

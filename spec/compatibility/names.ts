@@ -8,7 +8,7 @@ export type Names = Record<string, string[]>;
 
 const ANY_VALUE = 'any value';
 
-/** The type and labels of each metric in docs/reference.md. spec/http/status.test.ts checks them against a node's. */
+/** The type and labels of each metric in docs/reference.md. spec/protocols/http/status.test.ts checks them against a node's. */
 export function documentedMetrics(root: string): Names {
   const [, section = ''] = readFileSync(join(root, 'docs/reference.md'), 'utf8').split('\n## Metrics\n');
   const [table = ''] = section.split('\n## ');
@@ -50,8 +50,8 @@ export function commandsOf(command: Command, path = command.name()): Names {
 
 /** The command line of the checkout at `root`, including the variables that belong to no option. */
 export async function commandLineOf(root: string): Promise<Names> {
-  const { program } = await import(join(root, 'src/cli/program.ts'));
-  const variables = globSync(join(root, 'src/cli/*.ts')).flatMap(
+  const { program } = await import(join(root, 'src/app/cli/program.ts'));
+  const variables = globSync(join(root, 'src/app/cli/*.ts')).flatMap(
     (file) => readFileSync(file, 'utf8').match(/(?<=process\.env\.)QUORATE_\w+/g) ?? [],
   );
   return { ...commandsOf(program), ...Object.fromEntries(variables.map((name) => [name, []])) };

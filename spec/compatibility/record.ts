@@ -108,7 +108,9 @@ try {
   const root = commit === undefined ? ROOT : checkOut(commit, directory);
   const files = await takeBackup(root, directory);
   if (!values['backup-only']) {
-    files['openapi.ndjson'] = compact((await import(join(root, 'src/http/openapi/document.ts'))).DOCUMENT);
+    files['openapi.ndjson'] = compact(
+      (await import(join(root, 'src/protocols/http/openapi/document.ts'))).DOCUMENT,
+    );
     files['types.txt'] = formatDeclarations(declarationsOf(root));
     files['metrics.json'] = formatNames(documentedMetrics(root));
     files['command-line.json'] = formatNames(await commandLineOf(root));

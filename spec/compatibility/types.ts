@@ -30,6 +30,11 @@ function inDirectory<T>(work: (directory: string) => T): T {
   }
 }
 
+/** The fixtures of 2.0 name the modules of `quorate/server` by the paths that they had then. */
+function pathOf(module: string): string {
+  return module.replace(/^src\/server\//, 'src/app/server/');
+}
+
 /** Compiles the declarations of the checkout at `root`. */
 export function declarationsOf(root: string): Declarations {
   const { exports } = JSON.parse(readFileSync(join(root, 'client/package.json'), 'utf8'));
@@ -54,12 +59,15 @@ export function declarationsOf(root: string): Declarations {
       });
     compile(...entries.slice(0, -1).map((entry) => `${entry}.ts`));
     // As in tsconfig.server.json, which doesn't load the whole server either.
-    compile('--noResolve', 'src/server/index.ts', 'src/server/types.ts');
+    compile('--noResolve', 'src/app/server/index.ts', 'src/app/server/types.ts');
     const modules: Record<string, string> = {};
     const reached = new Set(entries);
     for (const name of reached) {
       // The packages have no such markers either. See client/build.mjs.
-      const text = readFileSync(join(directory, `${name}.d.ts`), 'utf8').replaceAll(/^ *#private;\n/gm, '');
+      const text = readFileSync(join(directory, `${pathOf(name)}.d.ts`), 'utf8').replaceAll(
+        /^ *#private;\n/gm,
+        '',
+      );
       modules[name] = text;
       for (const [, path = ''] of text.matchAll(/["'](\.\/.+?)\.ts["']/g))
         reached.add(join(dirname(name), path));

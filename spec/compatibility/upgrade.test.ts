@@ -6,8 +6,8 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { Quorate } from '../../client/src/quorate.ts';
 import { NodeProcess, ProcessCluster, toleratePauses } from '../cluster/processes.ts';
+import { createDirectory } from '../consensus/store/temporary.ts';
 import { blocksOf } from '../markdown.ts';
-import { createDirectory } from '../store/temporary.ts';
 import { FEBRUARY, POLICIES } from './scenario.ts';
 
 const ROOT = join(import.meta.dirname, '../..');

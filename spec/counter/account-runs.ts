@@ -1,9 +1,9 @@
 /** Runs one customer's random requests through the real state machine and its encoding, and compares it with the reference model. */
 import { deepStrictEqual, equal, ok } from 'node:assert/strict';
-import { grantKey, withKey } from '../../src/api/keys.ts';
+import { UNLIMITED } from '../../src/base/limits.ts';
+import { rowsAbove } from '../../src/consensus/register/recent-entries.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { decodeContent } from '../../src/counter/entries/entry.ts';
-import { rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import { boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
 import { partsOf } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
@@ -12,12 +12,12 @@ import { usageOf } from '../../src/counter/limits/usage.ts';
 import { applyOperation, type BatchedOperation, resolved } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
-import { isDead, valueIn, zero } from '../../src/counter/register/state.ts';
-import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
+import { isDead, valueIn, zero } from '../../src/counter/state/state.ts';
+import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
 import { type Expiry, visibleValue } from '../../src/counter/value.ts';
-import { creditsJson } from '../../src/http/routes/entry-lists.ts';
-import { UNLIMITED } from '../../src/limits.ts';
+import { creditsJson } from '../../src/protocols/http/routes/entry-lists.ts';
+import { grantKey, withKey } from '../../src/service/api/keys.ts';
 import { SeededRandom } from '../history/random.ts';
 import {
   AccountModel,

@@ -1,8 +1,6 @@
 /** Lines, credits and resets, through the state machine, its encoding and the backup format. */
 import test from 'ava';
-import { grantKey, withKey } from '../../src/api/keys.ts';
-import { type Quota, quotasOf, remainingIn } from '../../src/api/quotas.ts';
-import { CounterRecord, recordOf, restoredValue } from '../../src/backup/records.ts';
+import { MAX_GRANTS, MAX_LINES, REFUNDABLE_RUNS, UNLIMITED } from '../../src/base/limits.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { guarded } from '../../src/counter/limits/guard.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
@@ -11,12 +9,14 @@ import { type BatchedOperation, resolved } from '../../src/counter/operation.ts'
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
 import type { GrantCredits } from '../../src/counter/ops/grant.ts';
-import { deadAt, valueIn, zero } from '../../src/counter/register/state.ts';
-import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
+import { parsePolicies } from '../../src/counter/policy/file.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
+import { deadAt, valueIn, zero } from '../../src/counter/state/state.ts';
+import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
 import { valueAt } from '../../src/counter/value.ts';
-import { MAX_GRANTS, MAX_LINES, REFUNDABLE_RUNS, UNLIMITED } from '../../src/limits.ts';
-import { parsePolicies } from '../../src/policy/file.ts';
+import { grantKey, withKey } from '../../src/service/api/keys.ts';
+import { type Quota, quotasOf, remainingIn } from '../../src/service/api/quotas.ts';
+import { CounterRecord, recordOf, restoredValue } from '../../src/service/backup/records.ts';
 import { FakeRows, keyed, runOn } from './batches.ts';
 import { add, commit, hold, resize } from './operations.ts';
 

@@ -1,31 +1,31 @@
 /** Builds batches, and runs them through a state as the proposer and the origin would. */
 
-import { parseSequence, plainKey, withKey } from '../../src/api/keys.ts';
+import { MAX_RETENTION_MS } from '../../src/base/limits.ts';
+import type { Ballot, VoteId } from '../../src/consensus/paxos/ballot.ts';
+import type { ClosedTimes } from '../../src/consensus/register/closed-time.ts';
+import { type EntryRow, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
 import {
   decodeVerdicts,
   type KeyContext,
   type KeyError,
   type StoredEntries,
 } from '../../src/counter/entries/keys.ts';
-import { type EntryRow, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
+import { counterMachine } from '../../src/counter/machine.ts';
 import {
   type AnyOperation,
   applyOperation,
   type BatchedOperation,
   type KeyedOperation,
 } from '../../src/counter/operation.ts';
-import type { ClosedTimes } from '../../src/counter/register/closed-time.ts';
-import { counterMachine } from '../../src/counter/register/machine.ts';
+import type { OperationResult } from '../../src/counter/result.ts';
 import {
   type CounterState,
   lastAppliedBatch,
   type OperationBatch,
   outcomeOf,
   type SumBatch,
-} from '../../src/counter/register/state.ts';
-import type { OperationResult } from '../../src/counter/result.ts';
-import { MAX_RETENTION_MS } from '../../src/limits.ts';
-import type { Ballot, VoteId } from '../../src/paxos/ballot.ts';
+} from '../../src/counter/state/state.ts';
+import { parseSequence, plainKey, withKey } from '../../src/service/api/keys.ts';
 
 export function sumBatch(origin: string, sequence: number, amount: bigint): SumBatch {
   return { type: 'sum', origin, number: { incarnation: 1, sequence }, amount };

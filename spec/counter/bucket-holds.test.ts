@@ -1,12 +1,12 @@
 /** Holds on token buckets (docs/internals/protocol.md, "Holds", rule 6). */
 import test from 'ava';
 import fc from 'fast-check';
-import { quotaOf, remainingIn } from '../../src/api/quotas.ts';
 import { ANY_REQUEST } from '../../src/counter/entries/digest.ts';
 import { type Bounds, UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
-import { zero } from '../../src/counter/register/state.ts';
+import { zero } from '../../src/counter/state/state.ts';
 import { visibleValue } from '../../src/counter/value.ts';
+import { quotaOf, remainingIn } from '../../src/service/api/quotas.ts';
 import { FakeRows, runOn } from './batches.ts';
 import { add, commit, hold, onHold, rate, resize, voidHold } from './operations.ts';
 

@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { holds } from '../paxos/properties.ts';
-import { ballotWords } from '../paxos/words.ts';
+import { holds } from '../consensus/paxos/properties.ts';
+import { ballotWords } from '../consensus/paxos/words.ts';
 import { Bench, type InFlight } from '../transcripts/bench.ts';
 import { SafetyChecker } from './safety-checker.ts';
 

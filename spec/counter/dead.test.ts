@@ -1,13 +1,13 @@
 /** When a state may be purged (docs/internals/protocol.md, "Purging"). */
 import test from 'ava';
+import { PURGE_DELAY_MS } from '../../src/base/limits.ts';
+import type { Acknowledged } from '../../src/consensus/paxos/environment.ts';
+import { EMPTY_REGISTER } from '../../src/consensus/paxos/message.ts';
+import { counterVote, dueAt } from '../../src/consensus/register/vote.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { apply, type CounterState, deadAt, isDead, zero } from '../../src/counter/register/state.ts';
-import { counterVote, dueAt } from '../../src/counter/register/vote.ts';
-import { PURGE_DELAY_MS } from '../../src/limits.ts';
-import type { Acknowledged } from '../../src/paxos/environment.ts';
-import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
-import { ballot, id } from '../paxos/notes.ts';
+import { apply, type CounterState, deadAt, isDead, zero } from '../../src/counter/state/state.ts';
+import { ballot, id } from '../consensus/paxos/notes.ts';
 import { at, keyed, run, sumBatch } from './batches.ts';
 import { add, hold, limit, rate, resetAfter } from './operations.ts';
 

@@ -1,9 +1,10 @@
 /** Idempotency keys, sequences, and the rules for recent entries (docs/internals/protocol.md, "Entries"). */
 import test from 'ava';
-import { bytesOf, recentEntry, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
+import { MAX_RECENT_ENTRIES_BYTES, MAX_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../src/base/limits.ts';
+import { bytesOf, recentEntry, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
+import { counterMachine } from '../../src/counter/machine.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { counterMachine } from '../../src/counter/register/machine.ts';
 import {
   apply,
   type CounterState,
@@ -11,11 +12,10 @@ import {
   MAX_VERDICTS_BYTES,
   needsTime,
   zero,
-} from '../../src/counter/register/state.ts';
-import { MAX_RECENT_ENTRIES_BYTES, MAX_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../src/limits.ts';
+} from '../../src/counter/state/state.ts';
+import { ballot, id } from '../consensus/paxos/notes.ts';
+import { idWords } from '../consensus/paxos/words.ts';
 import { SeededRandom } from '../history/random.ts';
-import { ballot, id } from '../paxos/notes.ts';
-import { idWords } from '../paxos/words.ts';
 import { at, FakeRows, keyed, opsBatch, type Replayed, resultsIn, run, runOn } from './batches.ts';
 import { add, commit, hold, limit, resetAfter } from './operations.ts';
 import { uuidAt } from './uuids.ts';

@@ -16,7 +16,7 @@ import {
   rightFor,
 } from '../../src/counter/operation.ts';
 import { hasTimes, isSameValue, NOTHING, type Value } from '../../src/counter/value.ts';
-import { content, entryOperations, key, operations } from '../codec/arbitraries.ts';
+import { content, entryOperations, key, operations } from '../consensus/codec/arbitraries.ts';
 
 const NOW = 10_000;
 const values = fc.constantFrom<Value>(NOTHING, { ...NOTHING, total: 3n, exists: true });

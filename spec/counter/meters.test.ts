@@ -4,7 +4,7 @@ import { periodEnds } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
 import { CLOCK_SET_BACK_MS } from '../../src/counter/limits/meters.ts';
 import { applyOperation } from '../../src/counter/operation.ts';
-import { zero } from '../../src/counter/register/state.ts';
+import { zero } from '../../src/counter/state/state.ts';
 import { type Expiry, NOTHING, type Value, visibleValue } from '../../src/counter/value.ts';
 import { run } from './batches.ts';
 import { add, commit, hold, rate, voidHold } from './operations.ts';

@@ -1,4 +1,7 @@
 import test from 'ava';
+import { KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../../src/base/limits.ts';
+import { EMPTY_REGISTER } from '../../src/consensus/paxos/message.ts';
+import { counterVote } from '../../src/consensus/register/vote.ts';
 import { SHORT_QUEUE } from '../../src/counter/batching/operation-batcher.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
@@ -8,15 +11,12 @@ import {
   type OperationBatch,
   stateOf,
   zero,
-} from '../../src/counter/register/state.ts';
-import { counterVote } from '../../src/counter/register/vote.ts';
+} from '../../src/counter/state/state.ts';
 import { NOTHING } from '../../src/counter/value.ts';
-import { KEYS_PER_BATCH, OPERATIONS_PER_BATCH, TICK_MS } from '../../src/limits.ts';
-import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
-import { encodeVerdicts } from '../codec/arbitraries.ts';
-import { ballot } from '../paxos/notes.ts';
+import { encodeVerdicts } from '../consensus/codec/arbitraries.ts';
+import { ballot } from '../consensus/paxos/notes.ts';
+import { CounterHarness, SingleNode } from '../consensus/register/counter-harness.ts';
 import { keyed } from './batches.ts';
-import { CounterHarness, SingleNode } from './counter-harness.ts';
 import { add, ifUnchanged } from './operations.ts';
 import { uuidAt } from './uuids.ts';
 import { lines } from './words.ts';

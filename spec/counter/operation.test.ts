@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { isMeterOf } from '../../src/counter/limits/meters.ts';
 import { applyOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { apply, zero } from '../../src/counter/register/state.ts';
+import { apply, zero } from '../../src/counter/state/state.ts';
 import { NOTHING, type Value, visibleValue } from '../../src/counter/value.ts';
 import { at, keyed, opsBatch, run, sumBatch } from './batches.ts';
 import { anyOperation, changingLeaders, limit, PLAIN, resetAfter } from './operations.ts';

@@ -1,7 +1,7 @@
 /** Randomized runs of operations on one counter, with changing leaders, skewed clocks and a lossy network. */
 import { deepStrictEqual } from 'node:assert/strict';
 import fc from 'fast-check';
-import { holdKey, withKey } from '../../src/api/keys.ts';
+import { MAX_RETENTION_MS } from '../../src/base/limits.ts';
 import { UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
 import type { EntryOperation, KeyedOperation, Operation } from '../../src/counter/operation.ts';
@@ -16,9 +16,9 @@ import {
   type OperationBatch,
   valueIn,
   zero,
-} from '../../src/counter/register/state.ts';
+} from '../../src/counter/state/state.ts';
 import { COMPARISONS, CONDITIONS, type Expiry, type Value } from '../../src/counter/value.ts';
-import { MAX_RETENTION_MS } from '../../src/limits.ts';
+import { holdKey, withKey } from '../../src/service/api/keys.ts';
 import { SeededRandom } from '../history/random.ts';
 import { must, Violation } from '../simulation/violation.ts';
 import { at, opsBatch, resultsIn } from './batches.ts';

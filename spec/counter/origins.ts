@@ -1,5 +1,5 @@
-import { type Counted, Origins } from '../../src/counter/register/state.ts';
-import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import { type Counted, Origins } from '../../src/counter/state/state.ts';
 
 /** Builds Origins from entries. As in a Map, the last entry for an origin wins. */
 export function originsOf(entries: Iterable<readonly [NodeId, Counted]>): Origins {

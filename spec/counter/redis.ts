@@ -3,8 +3,8 @@
 import type { Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
-import { apply, type CounterState, valueIn, zero } from '../../src/counter/register/state.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
+import { apply, type CounterState, valueIn, zero } from '../../src/counter/state/state.ts';
 import { type Condition, type Expiry, visibleValue } from '../../src/counter/value.ts';
 import { SeededRandom } from '../history/random.ts';
 import { Violation } from '../simulation/violation.ts';

@@ -1,10 +1,10 @@
-import type { CounterState } from '../../src/counter/register/state.ts';
-import type { CoreReply } from '../../src/engine/requests.ts';
-import { compareVotes, type NodeId, type Vote } from '../../src/paxos/ballot.ts';
-import { majority } from '../../src/paxos/environment.ts';
-import { compareNumbers } from '../../src/paxos/message.ts';
-import { idWords } from '../paxos/words.ts';
-import type { MemoryDisk } from '../store/memory-store.ts';
+import type { CoreReply } from '../../src/consensus/engine/requests.ts';
+import { compareVotes, type NodeId, type Vote } from '../../src/consensus/paxos/ballot.ts';
+import { majority } from '../../src/consensus/paxos/environment.ts';
+import { compareNumbers } from '../../src/consensus/paxos/message.ts';
+import type { CounterState } from '../../src/counter/state/state.ts';
+import { idWords } from '../consensus/paxos/words.ts';
+import type { MemoryDisk } from '../consensus/store/memory-store.ts';
 import type { BenchObserver, InFlight } from '../transcripts/bench.ts';
 
 /** A response must include every increment that was acknowledged before its request was sent. */

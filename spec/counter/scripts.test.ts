@@ -10,8 +10,8 @@ import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { isUnchanged, observed, type Write } from '../../src/counter/ops/if-unchanged.ts';
-import { apply, type CounterState, conflicts, valueIn, zero } from '../../src/counter/register/state.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
+import { apply, type CounterState, conflicts, valueIn, zero } from '../../src/counter/state/state.ts';
 import {
   COMPARISONS,
   CONDITIONS,
@@ -21,7 +21,7 @@ import {
   type Value,
   visibleValue,
 } from '../../src/counter/value.ts';
-import { operations as generators } from '../codec/arbitraries.ts';
+import { operations as generators } from '../consensus/codec/arbitraries.ts';
 import { at, opsBatch, resultsIn, run, sumBatch } from './batches.ts';
 import { add, hold, ifUnchanged, limit, PLAIN, rate, resetAfter } from './operations.ts';
 

@@ -1,10 +1,10 @@
 /** Sealing is only an encoding, so a run with it must agree with a run without it. */
 import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { grantKey, withKey } from '../../src/api/keys.ts';
+import { evicted, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
+import { counterVote } from '../../src/consensus/register/vote.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { ANY_REQUEST } from '../../src/counter/entries/digest.ts';
-import { evicted, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
 import { boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
@@ -12,7 +12,7 @@ import { usageOf } from '../../src/counter/limits/usage.ts';
 import { type BatchedOperation, resolved } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
-import { unsealed } from '../../src/counter/register/sealed.ts';
+import { unsealed } from '../../src/counter/state/sealed.ts';
 import {
   apply,
   applyUnsealed,
@@ -22,10 +22,10 @@ import {
   valueIn,
   withEntries,
   zero,
-} from '../../src/counter/register/state.ts';
-import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
-import { counterVote } from '../../src/counter/register/vote.ts';
+} from '../../src/counter/state/state.ts';
+import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
 import { summaryOf, type Value } from '../../src/counter/value.ts';
+import { grantKey, withKey } from '../../src/service/api/keys.ts';
 import { isFull } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
 import { at, FakeRows, keyed, opsBatch, resultsIn, sumBatch } from './batches.ts';

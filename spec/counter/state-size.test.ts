@@ -1,29 +1,5 @@
 /** The bounds on the size of a state, which every vote carries in full. */
 import test from 'ava';
-import { grantKey, withKey } from '../../src/api/keys.ts';
-import { MAX_IMPORT_DIGITS } from '../../src/backup/records.ts';
-import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
-import { decodeContent } from '../../src/counter/entries/entry.ts';
-import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
-import { bytesOf, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
-import { expiryOf } from '../../src/counter/holds/hold-groups.ts';
-import { type Bounds, boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
-import {
-  CALENDAR_UNITS,
-  type CalendarUnit,
-  lastAnchorOf,
-  periodEnds,
-} from '../../src/counter/limits/calendar.ts';
-import type { Limit, Meter } from '../../src/counter/limits/meters.ts';
-import type { BatchedOperation } from '../../src/counter/operation.ts';
-import { DELETE } from '../../src/counter/ops/delete.ts';
-import { GET } from '../../src/counter/ops/get.ts';
-import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
-import { unsealed } from '../../src/counter/register/sealed.ts';
-import { apply, type Command, type CounterState, zero } from '../../src/counter/register/state.ts';
-import { decodeState, encodeState } from '../../src/counter/register/state-format.ts';
-import { counterVote } from '../../src/counter/register/vote.ts';
-import type { OperationResult } from '../../src/counter/result.ts';
 import {
   MAX_ALL_OR_NOTHING,
   MAX_ASSIGNMENT_BYTES,
@@ -41,8 +17,32 @@ import {
   MAX_WINDOW_MS,
   REFUNDABLE_RUNS,
   UNLIMITED,
-} from '../../src/limits.ts';
-import { MAX_OUTBOX_BYTES } from '../../src/transport/outbox.ts';
+} from '../../src/base/limits.ts';
+import { bytesOf, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
+import { counterVote } from '../../src/consensus/register/vote.ts';
+import { MAX_OUTBOX_BYTES } from '../../src/consensus/transport/outbox.ts';
+import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
+import { decodeContent } from '../../src/counter/entries/entry.ts';
+import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
+import { expiryOf } from '../../src/counter/holds/hold-groups.ts';
+import { type Bounds, boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
+import {
+  CALENDAR_UNITS,
+  type CalendarUnit,
+  lastAnchorOf,
+  periodEnds,
+} from '../../src/counter/limits/calendar.ts';
+import type { Limit, Meter } from '../../src/counter/limits/meters.ts';
+import type { BatchedOperation } from '../../src/counter/operation.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
+import { GET } from '../../src/counter/ops/get.ts';
+import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
+import type { OperationResult } from '../../src/counter/result.ts';
+import { unsealed } from '../../src/counter/state/sealed.ts';
+import { apply, type Command, type CounterState, zero } from '../../src/counter/state/state.ts';
+import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
+import { grantKey, withKey } from '../../src/service/api/keys.ts';
+import { MAX_IMPORT_DIGITS } from '../../src/service/backup/records.ts';
 import { slowTest } from '../extent.ts';
 import { at, FakeRows, keyed, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
 import { add, extend, hold, onHold, resetAfter, voidHold } from './operations.ts';

@@ -1,9 +1,11 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { compareNumbers } from '../../src/consensus/paxos/message.ts';
 import { CLOCK_SET_BACK_MS } from '../../src/counter/limits/meters.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
+import { counterMachine } from '../../src/counter/machine.ts';
 import { resolved } from '../../src/counter/operation.ts';
-import { counterMachine } from '../../src/counter/register/machine.ts';
+import { parsePolicies } from '../../src/counter/policy/file.ts';
 import {
   apply,
   type CounterState,
@@ -12,10 +14,8 @@ import {
   Origins,
   type SumBatch,
   zero,
-} from '../../src/counter/register/state.ts';
-import { compareNumbers } from '../../src/paxos/message.ts';
-import { parsePolicies } from '../../src/policy/file.ts';
-import { holds } from '../paxos/properties.ts';
+} from '../../src/counter/state/state.ts';
+import { holds } from '../consensus/paxos/properties.ts';
 import { at, NO_ROWS, opsBatch } from './batches.ts';
 import { add } from './operations.ts';
 

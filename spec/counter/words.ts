@@ -1,7 +1,7 @@
-import type { Pending, RecordedBatch } from '../../src/counter/batching/sum-batcher.ts';
-import type { CounterEffect, CounterReply } from '../../src/counter/register/counter.ts';
-import type { CounterTypes } from '../../src/counter/register/state.ts';
-import { effectWords, idWords, numberWords, readWords, type Words } from '../paxos/words.ts';
+import type { CounterEffect, CounterReply } from '../../src/consensus/register/counter.ts';
+import type { Pending, RecordedBatch } from '../../src/consensus/register/sum-batcher.ts';
+import type { CounterTypes } from '../../src/counter/state/state.ts';
+import { effectWords, idWords, numberWords, readWords, type Words } from '../consensus/paxos/words.ts';
 
 export { numberWords };
 

@@ -3,10 +3,10 @@ import { bytes, duration, escapeName } from '../../dashboard/format.ts';
 import { diagnose, THRESHOLDS } from '../../dashboard/health.ts';
 import { mergeHistories } from '../../dashboard/history.ts';
 import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
-import { statusOf } from '../../src/http/routes/status.ts';
-import { LOW_DISK_SPACE_BYTES } from '../../src/node/health.ts';
-import { Metrics } from '../../src/statistics/metrics.ts';
-import { TestService } from '../node/test-service.ts';
+import { LOW_DISK_SPACE_BYTES } from '../../src/app/node/health.ts';
+import { statusOf } from '../../src/protocols/http/routes/status.ts';
+import { Metrics } from '../../src/service/statistics/metrics.ts';
+import { TestService } from '../app/node/test-service.ts';
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
 type NodeNumber = 1 | 2 | 3;

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Browser, Locator, Page } from 'playwright-core';
+import { quorate } from '../app/cli/quorate.ts';
 import { CalendarCluster } from '../billing/calendar-cluster.ts';
-import { quorate } from '../cli/quorate.ts';
 import { type NodeProcess, TIMEOUT_MS } from '../cluster/processes.ts';
 import { hasBrowser, launchBrowser, PHONE } from './browser.ts';
 

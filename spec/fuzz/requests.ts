@@ -1,5 +1,5 @@
 /** Complete requests with odd values, for every route that a client may call. They can change only the scratch counters. */
-import { ROUTES } from '../../src/http/routes/table.ts';
+import { ROUTES } from '../../src/protocols/http/routes/table.ts';
 import type { SeededRandom } from '../history/random.ts';
 
 export const SCRATCH = 'bench-scratch-';

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { eventually, grpcFlags, type NodeProcess, type ProcessCluster } from '../cluster/processes.ts';
 import { isInstalled, PROXIES, runProxy, snippetOf } from '../cluster/proxies.ts';
-import { GrpcClient } from '../grpc/client.ts';
+import { GrpcClient } from '../protocols/grpc/client.ts';
 import { overload, startCluster } from './faults.ts';
 import { GATEWAYS, startGateway } from './recipes.ts';
 

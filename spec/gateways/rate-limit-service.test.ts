@@ -2,7 +2,7 @@
 import test from 'ava';
 import { eventually, grpcFlags, type ProcessCluster } from '../cluster/processes.ts';
 import { slowTest } from '../extent.ts';
-import { descriptor, rateLimitClient } from '../grpc/rate-limit-client.ts';
+import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
 import { FAULTS, pickVictim, startCluster } from './faults.ts';
 
 const LIMIT = 20;

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { Authenticator } from '../../src/auth/authenticator.ts';
-import { parsePolicies } from '../../src/policy/file.ts';
-import { tokensOf } from '../auth/access.ts';
+import { parsePolicies } from '../../src/counter/policy/file.ts';
+import { Authenticator } from '../../src/service/auth/authenticator.ts';
 import { isInstalled } from '../cluster/proxies.ts';
-import { ask, serve } from '../http/harness.ts';
+import { ask, serve } from '../protocols/http/harness.ts';
+import { tokensOf } from '../service/auth/access.ts';
 import {
   GATEWAYS,
   type Gateway,

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setDefaultCACertificates } from 'node:tls';
 import test from 'ava';
-import { quorate } from '../cli/quorate.ts';
+import { quorate } from '../app/cli/quorate.ts';
+import { foreignAuthority, identity } from '../base/security/credentials.ts';
 import { ProcessCluster } from '../cluster/processes.ts';
 import { isInstalled } from '../cluster/proxies.ts';
-import { foreignAuthority, identity } from '../security/credentials.ts';
 import { pickVictim } from './faults.ts';
 import { GATEWAYS, HOSTILE, type RunningGateway, startGateway } from './recipes.ts';
 

@@ -4,7 +4,7 @@ import { openSync, readFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { Agent } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import { exchange, type Target } from '../history/load.ts';
 
 /** The instances run as the user `nobody`. */

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { SLOW_LINK_COOLDOWN_MS } from '../../src/transport/mesh.ts';
+import { SLOW_LINK_COOLDOWN_MS } from '../../src/consensus/transport/mesh.ts';
 import type { Load } from '../history/load.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import type { SeededRandom } from '../history/random.ts';

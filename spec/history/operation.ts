@@ -1,4 +1,4 @@
-import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 
 /** A client's request to a node, and its outcome. All times are milliseconds on the same clock. */
 export interface Operation {

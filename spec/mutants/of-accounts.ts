@@ -290,7 +290,7 @@ export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
   {
     name: 'a change without a key is not in the activity',
     breaks: 'Activity, 1',
-    file: 'counter/register/state.ts',
+    file: 'counter/state/state.ts',
     from: 'entries = logged;',
     to: '',
     simulation: 'policies',
@@ -415,7 +415,7 @@ export const SCRIPTED_ACCOUNTS_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a counter with credits is purged',
     breaks: 'Credits, 5',
-    file: 'counter/register/state.ts',
+    file: 'counter/state/state.ts',
     from: 'keptUntil(state.account)',
     to: '0',
     test: ['counter/accounts.test.ts', 'neither a TTL nor a purge'],

@@ -1,34 +1,34 @@
 import { inSimulation, type Mutant } from './mutant.ts';
 
-const file = 'sync/placement.ts';
+const file = 'consensus/sync/placement.ts';
 
 /** Rules of docs/internals/protocol.md, "Distances" and "Handovers". */
 export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
   {
     name: 'distance counts as slowness',
     breaks: 'Distances, 1',
-    file: 'transport/mesh.ts',
+    file: 'consensus/transport/mesh.ts',
     from: 'Math.max(0, sample - distance.allowance)',
     to: 'sample',
   },
   {
     name: 'the quorum ignores distance',
     breaks: 'Distances, 2',
-    file: 'cluster/environment.ts',
+    file: 'consensus/cluster/environment.ts',
     from: ' || distance(a) - distance(b))',
     to: ')',
   },
   {
     name: 'the hedge ignores distance',
     breaks: 'Distances, 2',
-    file: 'cluster/environment.ts',
+    file: 'consensus/cluster/environment.ts',
     from: 'Math.max(this.#adaptiveTimeout.hedge, this.#quorumTimeout)',
     to: 'MIN_HEDGE_TICKS',
   },
   {
     name: 'a frozen node accepts a lapsed nomination',
     breaks: 'Handovers, 1',
-    file: 'sync/election.ts',
+    file: 'consensus/sync/election.ts',
     from: 'return network.lag(from) >=',
     to: 'return 0 >=',
   },

@@ -5,7 +5,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = inSimulation('entries', [
   {
     name: 'nothing recovers a request',
     breaks: 'Recovery, 1',
-    file: 'node/core.ts',
+    file: 'service/counter-core.ts',
     from: 'this.#recovery.tick();',
     to: '',
   },
@@ -19,7 +19,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = inSimulation('entries', [
   {
     name: 'recovery aborts because a reply is missing',
     breaks: 'Recovery, 1',
-    file: 'api/recovery.ts',
+    file: 'service/api/recovery.ts',
     from: "attempt.fate === 'unknown'",
     to: 'false',
   },
@@ -61,7 +61,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = inSimulation('entries', [
   {
     name: 'the horizon passes an unfinished hold',
     breaks: 'Recovery, 4',
-    file: 'sync/horizon.ts',
+    file: 'service/api/horizon.ts',
     from: 'Math.min(time, this.oldestPlacement)',
     to: 'time',
   },
@@ -82,13 +82,13 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = inSimulation('entries', [
   {
     name: 'an export finishes no requests',
     breaks: 'Recovery, 10',
-    file: 'backup/finished-requests.ts',
+    file: 'service/backup/finished-requests.ts',
     from: 'recover(send, row, () => {});',
     to: '',
   },
 ]);
 
-const TESTS = 'api/recovery.test.ts';
+const TESTS = 'service/api/recovery.test.ts';
 
 /** These need a history that a random search rarely finds. */
 export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
@@ -103,7 +103,7 @@ export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'an obsolete hold is never purged',
     breaks: 'Recovery, 3',
-    file: 'sync/horizon.ts',
+    file: 'service/api/horizon.ts',
     from: 'return this.#isObsolete(row);',
     to: 'return false;',
     test: [TESTS, '3: a node that missed the outcome'],
@@ -111,7 +111,7 @@ export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a node that is behind raises the horizon',
     breaks: 'Recovery, 4',
-    file: 'sync/horizon.ts',
+    file: 'service/api/horizon.ts',
     from: 'this.#snapshots.barrier(',
     to: '((done) => done(null))(',
     test: [TESTS, '4: a node that missed'],
@@ -119,7 +119,7 @@ export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'an attempt has no start time',
     breaks: 'Recovery, 5',
-    file: 'api/attempt.ts',
+    file: 'service/api/attempt.ts',
     from: 'startedAt < Infinity',
     to: 'false',
     test: [TESTS, '5: a paused coordinator'],
@@ -127,7 +127,7 @@ export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a half-expired key counts again',
     breaks: 'Recovery, 7',
-    file: 'api/attempt.ts',
+    file: 'service/api/attempt.ts',
     from: ' || this.#isHalfExpired',
     to: '',
     test: [TESTS, '7: a key that has expired on only one counter is a mismatch if that counter has room'],
@@ -135,7 +135,7 @@ export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'the digest ignores the names',
     breaks: 'Recovery, 8',
-    file: 'api/keys.ts',
+    file: 'service/api/keys.ts',
     from: 'sorted.map(({ name }) => name)',
     to: '[]',
     test: [TESTS, '8: requests for different counters'],
@@ -143,7 +143,7 @@ export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a snapshot ignores its second survey',
     breaks: 'Recovery, 9',
-    file: 'sync/snapshots.ts',
+    file: 'consensus/sync/snapshots.ts',
     from: 'compareBallots(survey.highest?.ballot ?? null, ballot) <= 0',
     to: 'true',
     test: [TESTS, '9: a snapshot includes'],
@@ -151,7 +151,7 @@ export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'an import does not wait for recovery',
     breaks: 'Recovery, 11',
-    file: 'sync/horizon.ts',
+    file: 'service/api/horizon.ts',
     from: 'awaited.has(key)',
     to: 'false',
     test: [TESTS, '11: an import waits'],
@@ -159,7 +159,7 @@ export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a part that looks full is not tried first',
     breaks: 'Several counters, 1',
-    file: 'api/all-or-nothing.ts',
+    file: 'service/api/all-or-nothing.ts',
     from: '=> this.#looksFull(name)',
     to: '=> false',
     test: [TESTS, 'a user who is over their own limit'],

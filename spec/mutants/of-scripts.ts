@@ -3,8 +3,8 @@ import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 const IF_UNCHANGED = 'counter/ops/if-unchanged.ts';
 const NET_EFFECT = 'counter/net-effect.ts';
 const BATCHER = 'counter/batching/operation-batcher.ts';
-const PROPOSER = 'paxos/proposer.ts';
-const RUNNER = 'resp/scripts/runner.ts';
+const PROPOSER = 'consensus/paxos/proposer.ts';
+const RUNNER = 'protocols/resp/scripts/runner.ts';
 
 /** Rules of docs/internals/protocol.md, "Scripts". */
 export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [

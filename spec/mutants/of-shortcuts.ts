@@ -2,7 +2,7 @@
 import type { Mutant, TestedMutant } from './mutant.ts';
 
 const BATCHER = 'counter/batching/operation-batcher.ts';
-const REJECTIONS = 'api/rejections.test.ts';
+const REJECTIONS = 'service/api/rejections.test.ts';
 
 export const SHORTCUT_MUTANTS: readonly Mutant[] = [
   {

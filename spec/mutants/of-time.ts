@@ -5,56 +5,56 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'cluster time follows the local wall clock',
     breaks: 'Time, 1',
-    file: 'cluster/clocks.ts',
+    file: 'consensus/cluster/clocks.ts',
     from: 'return this.#offset === null ? wall() : Math.floor(monotonic() + this.#offset);',
     to: 'return wall();',
   },
   {
     name: 'a clock reading is assumed to arrive without delay',
     breaks: 'Time, 2',
-    file: 'cluster/clocks.ts',
+    file: 'consensus/cluster/clocks.ts',
     from: 'high: reading + 1 - from };',
     to: 'high: reading + 1 - to };',
   },
   {
     name: 'one fast clock moves cluster time',
     breaks: 'Time, 3',
-    file: 'cluster/clocks.ts',
+    file: 'consensus/cluster/clocks.ts',
     from: 'low: lows[quorum - 1] ?? -Infinity,',
     to: 'low: lows[quorum - 2] ?? -Infinity,',
   },
   {
     name: 'a starting node trusts its wall clock without a majority that agrees',
     breaks: 'Time, 4',
-    file: 'cluster/clocks.ts',
+    file: 'consensus/cluster/clocks.ts',
     from: 'if (high - low <= MAX_CLOCK_SKEW_MS) candidates.push(own);',
     to: 'candidates.push(own);',
   },
   {
     name: 'a suspend goes unnoticed',
     breaks: 'Time, 5',
-    file: 'cluster/clocks.ts',
+    file: 'consensus/cluster/clocks.ts',
     from: '<= CLOCK_STEP_MS) return;',
     to: '<= Infinity) return;',
   },
   {
     name: 'a proposer applies windows with a clock that is not synchronized',
     breaks: 'Time, 6',
-    file: 'paxos/proposer.ts',
+    file: 'consensus/paxos/proposer.ts',
     from: '!environment.isSynchronized || ',
     to: '',
   },
   {
     name: 'a read reports an expiry without committing it',
     breaks: 'Time, 7',
-    file: 'node/core.ts',
+    file: 'service/counter-core.ts',
     from: 'if (reply.isSynchronized && reply.time < ends && !isClosed)',
     to: 'if (reply.isSynchronized && !isClosed)',
   },
   {
     name: 'a counter is purged by the clock alone',
     breaks: 'Closed time, 6',
-    file: 'sync/purge.ts',
+    file: 'consensus/sync/purge.ts',
     from: '[this.#closing.finalizedTime,',
     to: '[this.#closable,',
     simulation: 'lifecycle',
@@ -62,14 +62,14 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'the closed time leaves no room for clock skew',
     breaks: 'Closed time, 2',
-    file: 'sync/purge.ts',
+    file: 'consensus/sync/purge.ts',
     from: '(time - CLOSING_DELAY_MS * scale)',
     to: 'time',
   },
   {
     name: 'the closed time is not raised before finalizing',
     breaks: 'Closed time, 2',
-    file: 'sync/closing.ts',
+    file: 'consensus/sync/closing.ts',
     from: 'environment.raiseClosedTime({ era, time });',
     to: '',
     simulation: 'policies',
@@ -77,7 +77,7 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'a proposer does not wait while it is behind the closed time',
     breaks: 'Closed time, 3',
-    file: 'paxos/proposer.ts',
+    file: 'consensus/paxos/proposer.ts',
     from: ' || time < environment.closedTime',
     to: '',
     simulation: 'policies',
@@ -85,7 +85,7 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'a write revives a state that the closed time has ended',
     breaks: 'Closed time, 5',
-    file: 'counter/register/state.ts',
+    file: 'counter/state/state.ts',
     from: 'if (visibleState(state, closed) !== state) return NOTHING;',
     to: '',
     simulation: 'lifecycle',
@@ -109,7 +109,7 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'a write does not record its era',
     breaks: 'Closed time, 5',
-    file: 'counter/register/state.ts',
+    file: 'counter/state/state.ts',
     from: 'hasTimes(value) ? currentOf(stored.closed).era : 0',
     to: '0',
     simulation: 'lifecycle',
@@ -117,20 +117,20 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'a new era forgets the closed time of the previous one',
     breaks: 'Closed time, 4',
-    file: 'counter/register/closed-time.ts',
+    file: 'consensus/register/closed-time.ts',
     from: 'era < added.era && time > added.time',
     to: 'false',
     simulation: 'lifecycle',
   },
 ]);
 
-const CLOSING = 'sync/closing.test.ts';
+const CLOSING = 'consensus/sync/closing.test.ts';
 
 export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a voter replies before the closed time is durable',
     breaks: 'Closed time, 2',
-    file: 'sync/snapshots.ts',
+    file: 'consensus/sync/snapshots.ts',
     from: ' && environment.closed === closed',
     to: '',
     test: [CLOSING, 'a purge waits until'],
@@ -138,15 +138,15 @@ export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a counter is purged before finalizing has succeeded',
     breaks: 'Closed time, 6',
-    file: 'sync/closing.ts',
+    file: 'consensus/sync/closing.ts',
     from: 'if (failure === null) this.#finalized',
     to: 'this.#finalized',
-    test: ['sync/purge.test.ts', 'a ballot above the term'],
+    test: ['consensus/sync/purge.test.ts', 'a ballot above the term'],
   },
   {
     name: 'a purge relies on the closed time of an earlier era',
     breaks: 'Closed time, 6',
-    file: 'sync/closing.ts',
+    file: 'consensus/sync/closing.ts',
     from: 'era === currentOf(this.#engine.environment.closed).era ? time : 0',
     to: 'time',
     test: [CLOSING, 'after the clocks are set back, new TTLs'],
@@ -162,7 +162,7 @@ export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a node that is merely behind begins an era',
     breaks: 'Closed time, 4',
-    file: 'sync/closing.ts',
+    file: 'consensus/sync/closing.ts',
     from: 'if (!this.#clock.isSetBackFrom(current)) return;',
     to: '',
     test: [CLOSING, 'a leader whose clock is the last'],
@@ -170,10 +170,10 @@ export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a probe from before a step forward begins an era',
     breaks: 'Closed time, 4',
-    file: 'cluster/clocks.ts',
+    file: 'consensus/cluster/clocks.ts',
     from: ' || round.number <= this.#asked.round',
     to: '',
-    test: ['clocks.test.ts', 'only a later probe'],
+    test: ['consensus/cluster/clocks.test.ts', 'only a later probe'],
   },
   {
     name: 'a read serves a rejection by a state that the closed time has ended',
@@ -186,7 +186,7 @@ export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a linearizable read disregards the closed time',
     breaks: 'Closed time, 5',
-    file: 'node/core.ts',
+    file: 'service/counter-core.ts',
     from: 'closedValue(state, this.closed, reply.time) !== null',
     to: 'false',
     test: [CLOSING, 'a linearizable read finds nothing'],

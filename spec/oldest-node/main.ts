@@ -6,9 +6,9 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { globSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { OLDEST_NODE } from '../../src/server/installation.ts';
+import { OLDEST_NODE } from '../../src/app/server/installation.ts';
 
-const FOLDERS = ['spec/grpc', 'spec/http', 'spec/net'];
+const FOLDERS = ['spec/protocols/grpc', 'spec/protocols/http', 'spec/base/net'];
 
 const files = FOLDERS.flatMap((folder) => {
   const found = globSync(`${folder}/**/*.test.ts`);

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { type Drawn, FAULT_PHASE_MS } from './plan.ts';
 import type { Step } from './steps.ts';

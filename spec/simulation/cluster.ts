@@ -1,16 +1,21 @@
-import { type KeyName, plainKey, withKey } from '../../src/api/keys.ts';
-import { type Configuration, formerNode, type Member, nameOf } from '../../src/cluster/configuration.ts';
-import type { PeerMessage } from '../../src/cluster/messages.ts';
-import type { Acks } from '../../src/counter/batching/acks.ts';
+import { MAX_RETENTION_MS, MAX_WINDOW_MS } from '../../src/base/limits.ts';
+import {
+  type Configuration,
+  formerNode,
+  type Member,
+  nameOf,
+} from '../../src/consensus/cluster/configuration.ts';
+import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
+import type { CoreReply } from '../../src/consensus/engine/requests.ts';
+import { compareBallots, type NodeId, startOf } from '../../src/consensus/paxos/ballot.ts';
+import type { Acks } from '../../src/consensus/register/acks.ts';
 import type { Operation as Step } from '../../src/counter/operation.ts';
 import type { Add } from '../../src/counter/ops/add.ts';
 import { GET } from '../../src/counter/ops/get.ts';
-import { zero } from '../../src/counter/register/state.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
+import { zero } from '../../src/counter/state/state.ts';
 import { type Expiry, NOTHING } from '../../src/counter/value.ts';
-import type { CoreReply } from '../../src/engine/requests.ts';
-import { MAX_RETENTION_MS, MAX_WINDOW_MS } from '../../src/limits.ts';
-import { compareBallots, type NodeId, startOf } from '../../src/paxos/ballot.ts';
+import { type KeyName, plainKey, withKey } from '../../src/service/api/keys.ts';
 import { describe, type Operation } from '../history/operation.ts';
 import { Host, type Process, type Settings } from './host.ts';
 import { Network } from './network.ts';

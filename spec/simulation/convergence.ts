@@ -1,6 +1,6 @@
-import { TICK_MS } from '../../src/limits.ts';
-import type { NodeId } from '../../src/paxos/ballot.ts';
-import { STUCK_TERM_TICKS } from '../../src/sync/term.ts';
+import { TICK_MS } from '../../src/base/limits.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import { STUCK_TERM_TICKS } from '../../src/consensus/sync/term.ts';
 import { isWithin } from '../history/digits.ts';
 import { describe, InvariantViolation, type Operation } from '../history/operation.ts';
 import type { Cluster } from './cluster.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { Plan } from './plan.ts';
 import { run } from './run.ts';
 import type { Step } from './steps.ts';

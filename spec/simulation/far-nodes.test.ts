@@ -1,15 +1,15 @@
 /** Three nodes with the real mesh, at the distances between continents (docs/internals/protocol.md, "Timeouts"). */
 import test from 'ava';
-import type { Request, Result } from '../../src/api/execute.ts';
-import type { NodeService } from '../../src/api/service.ts';
-import { type Client, NO_TOKENS } from '../../src/auth/access.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
-import { valueIn, zero } from '../../src/counter/register/state.ts';
+import { valueIn, zero } from '../../src/counter/state/state.ts';
 import { latestValue } from '../../src/counter/value.ts';
-import type { Interpreter, ScriptCall } from '../../src/resp/scripts/round.ts';
-import { ScriptCaller, ScriptRunner } from '../../src/resp/scripts/runner.ts';
-import { metered, ProtocolMetrics, ScriptMetrics } from '../../src/statistics/metrics.ts';
-import { all, keyed, keyOf, part } from '../api/cluster.ts';
+import type { Interpreter, ScriptCall } from '../../src/protocols/resp/scripts/round.ts';
+import { ScriptCaller, ScriptRunner } from '../../src/protocols/resp/scripts/runner.ts';
+import type { Request, Result } from '../../src/service/api/execute.ts';
+import type { NodeService } from '../../src/service/api/service.ts';
+import { type Client, NO_TOKENS } from '../../src/service/auth/access.ts';
+import { metered, ProtocolMetrics, ScriptMetrics } from '../../src/service/statistics/metrics.ts';
+import { all, keyed, keyOf, part } from '../service/api/cluster.ts';
 import { type Machine, Site } from './partial/site.ts';
 
 type Three = readonly [Machine, Machine, Machine];

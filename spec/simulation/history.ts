@@ -1,6 +1,5 @@
-import type { Configuration } from '../../src/cluster/configuration.ts';
-import type { CounterMessage } from '../../src/cluster/messages.ts';
-import { type CounterState, zero } from '../../src/counter/register/state.ts';
+import type { Configuration } from '../../src/consensus/cluster/configuration.ts';
+import type { CounterMessage } from '../../src/consensus/cluster/messages.ts';
 import {
   type Ballot,
   compareBallots,
@@ -9,10 +8,11 @@ import {
   type NodeId,
   type Vote,
   type VoteId,
-} from '../../src/paxos/ballot.ts';
-import type { StoreWrite } from '../../src/store/store.ts';
+} from '../../src/consensus/paxos/ballot.ts';
+import type { StoreWrite } from '../../src/consensus/store/store.ts';
+import { type CounterState, zero } from '../../src/counter/state/state.ts';
+import type { MemoryDisk } from '../consensus/store/memory-store.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
-import type { MemoryDisk } from '../store/memory-store.ts';
 import { closed } from './invariants/closed.ts';
 import { ChosenVotes, type Claim, claimOf, type IsDead, isSameState } from './invariants/commit-point.ts';
 import { ChosenEntries } from './invariants/rows.ts';

@@ -1,19 +1,19 @@
-import { type ClockMessage, ClusterClock } from '../../src/cluster/clocks.ts';
-import type { Address, Configuration } from '../../src/cluster/configuration.ts';
-import { type ClusterState, firstMembership, invited } from '../../src/cluster/membership.ts';
-import type { Transport } from '../../src/cluster/messages.ts';
-import { INPUTS_PER_TURN } from '../../src/engine/engine.ts';
-import { TICK_MS, ticks } from '../../src/limits.ts';
-import { GROUP_COMMIT_DELAY_MS } from '../../src/node/cluster-node.ts';
-import { Core, type CoreOptions } from '../../src/node/core.ts';
-import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { StoreWrite } from '../../src/store/store.ts';
-import type { Mesh } from '../../src/transport/mesh.ts';
-import { synchronizedClock } from '../clock.ts';
+import { GROUP_COMMIT_DELAY_MS } from '../../src/app/node/cluster-node.ts';
+import { TICK_MS, ticks } from '../../src/base/limits.ts';
+import { type ClockMessage, ClusterClock } from '../../src/consensus/cluster/clocks.ts';
+import type { Address, Configuration } from '../../src/consensus/cluster/configuration.ts';
+import { type ClusterState, firstMembership, invited } from '../../src/consensus/cluster/membership.ts';
+import type { Transport } from '../../src/consensus/cluster/messages.ts';
+import { INPUTS_PER_TURN } from '../../src/consensus/engine/engine.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { StoreWrite } from '../../src/consensus/store/store.ts';
+import type { Mesh } from '../../src/consensus/transport/mesh.ts';
+import { Core, type CoreOptions } from '../../src/service/counter-core.ts';
+import { synchronizedClock } from '../consensus/cluster/clock.ts';
+import { membershipOf } from '../consensus/cluster/membership.ts';
+import { MemoryDisk, MemoryStore } from '../consensus/store/memory-store.ts';
 import type { Operation } from '../history/operation.ts';
 import type { SeededRandom } from '../history/random.ts';
-import { membershipOf } from '../membership.ts';
-import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 import type { World } from './world.ts';
 
 /** One run of the process, from start to crash. */

@@ -1,9 +1,9 @@
 import test from 'ava';
-import { zero } from '../../src/counter/register/state.ts';
+import { zero } from '../../src/counter/state/state.ts';
+import { ballot, id } from '../consensus/paxos/notes.ts';
+import { MemoryDisk } from '../consensus/store/memory-store.ts';
 import { observed } from '../history/fixtures.ts';
 import { InvariantViolation } from '../history/operation.ts';
-import { ballot, id } from '../paxos/notes.ts';
-import { MemoryDisk } from '../store/memory-store.ts';
 import { History } from './history.ts';
 import { chain } from './invariants/chain.ts';
 import { once } from './invariants/once.ts';

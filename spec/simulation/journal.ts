@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
-import type { PeerMessage } from '../../src/cluster/messages.ts';
-import type { CounterState } from '../../src/counter/register/state.ts';
-import type { Ballot, NodeId, VoteId } from '../../src/paxos/ballot.ts';
+import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
+import type { Ballot, NodeId, VoteId } from '../../src/consensus/paxos/ballot.ts';
+import type { CounterState } from '../../src/counter/state/state.ts';
 import type { EventQueue } from './agenda.ts';
 
 /** Where a journal writes. The caller owns it, and so has it even if the run fails. */

@@ -1,8 +1,8 @@
-import type { ClockMessage } from '../../src/cluster/clocks.ts';
-import { checkInstance, type Instance } from '../../src/cluster/instance.ts';
-import type { PeerMessage } from '../../src/cluster/messages.ts';
-import type { Acks } from '../../src/counter/batching/acks.ts';
-import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { ClockMessage } from '../../src/consensus/cluster/clocks.ts';
+import { checkInstance, type Instance } from '../../src/consensus/cluster/instance.ts';
+import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { Acks } from '../../src/consensus/register/acks.ts';
 import type { SeededRandom } from '../history/random.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
@@ -129,7 +129,7 @@ export class Network {
     });
   }
 
-  /** Brings the link up at both ends, if each admits the other's store (see src/membership/admission.ts). */
+  /** Brings the link up at both ends, if each admits the other's store (see src/consensus/membership/admission.ts). */
   #up(way: Direction): void {
     if (!this.#admit(way)) {
       this.#world.history.count('link rejected');

@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { MoveResult } from '../../src/sync/placement.ts';
+import type { MoveResult } from '../../src/consensus/sync/placement.ts';
 import { isFull } from '../extent.ts';
 import { PLACEMENT, SCENARIOS } from './partial/placement.ts';
 import { type Machine, Site } from './partial/site.ts';

@@ -1,11 +1,11 @@
 import test from 'ava';
-import type { CounterMessage, PeerMessage } from '../../src/cluster/messages.ts';
-import { zero } from '../../src/counter/register/state.ts';
-import type { CounterRegister } from '../../src/store/store.ts';
+import type { CounterMessage, PeerMessage } from '../../src/consensus/cluster/messages.ts';
+import type { CounterRegister } from '../../src/consensus/store/store.ts';
+import { zero } from '../../src/counter/state/state.ts';
+import { ballot } from '../consensus/paxos/notes.ts';
+import { MemoryDisk } from '../consensus/store/memory-store.ts';
 import { observed } from '../history/fixtures.ts';
 import { InvariantViolation } from '../history/operation.ts';
-import { ballot } from '../paxos/notes.ts';
-import { MemoryDisk } from '../store/memory-store.ts';
 import { History } from './history.ts';
 import { covered } from './invariants/covered.ts';
 import { durable } from './invariants/durable.ts';

@@ -1,7 +1,7 @@
-import type { CounterMessage, PeerMessage, SlotRange } from '../../src/cluster/messages.ts';
-import type { Ballot, NodeId } from '../../src/paxos/ballot.ts';
-import type { CounterRegister } from '../../src/store/store.ts';
-import type { MemoryDisk } from '../store/memory-store.ts';
+import type { CounterMessage, PeerMessage, SlotRange } from '../../src/consensus/cluster/messages.ts';
+import type { Ballot, NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { CounterRegister } from '../../src/consensus/store/store.ts';
+import type { MemoryDisk } from '../consensus/store/memory-store.ts';
 import type { History } from './history.ts';
 import { durableMembership } from './invariants/closed.ts';
 import { covered } from './invariants/covered.ts';

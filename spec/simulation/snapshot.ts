@@ -1,10 +1,11 @@
 /** Reads all counters at once, as an export does. */
+
+import { compareVotes, type NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { Snapshot } from '../../src/consensus/store/store.ts';
+import type { SnapshotReply } from '../../src/consensus/sync/snapshots.ts';
 import type { Value } from '../../src/counter/value.ts';
-import type { Core } from '../../src/node/core.ts';
-import { compareVotes, type NodeId } from '../../src/paxos/ballot.ts';
-import type { Snapshot } from '../../src/store/store.ts';
-import type { SnapshotReply } from '../../src/sync/snapshots.ts';
-import { type MemoryDisk, snapshotOf } from '../store/memory-store.ts';
+import type { Core } from '../../src/service/counter-core.ts';
+import { type MemoryDisk, snapshotOf } from '../consensus/store/memory-store.ts';
 import { Violation } from './violation.ts';
 
 export interface Snapshotted {

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { RandomState } from '../history/random.ts';
 import type { EventQueue } from './agenda.ts';
 import type { Cluster } from './cluster.ts';

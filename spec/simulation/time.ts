@@ -1,13 +1,13 @@
 /** Runs in which a minority of the wall clocks is wrong, while clients use a limit, a window and a lock with a TTL. */
 
-import { CLOCK_PROBE_INTERVAL_MS } from '../../src/cluster/clocks.ts';
+import { MAX_CLOCK_SKEW_MS } from '../../src/base/limits.ts';
+import { CLOCK_PROBE_INTERVAL_MS } from '../../src/consensus/cluster/clocks.ts';
+import type { CoreReply } from '../../src/consensus/engine/requests.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { Operation } from '../../src/counter/operation.ts';
 import type { Add } from '../../src/counter/ops/add.ts';
-import { valueIn } from '../../src/counter/register/state.ts';
+import { valueIn } from '../../src/counter/state/state.ts';
 import { NOTHING, type Value, visibleValue } from '../../src/counter/value.ts';
-import type { CoreReply } from '../../src/engine/requests.ts';
-import { MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
-import type { NodeId } from '../../src/paxos/ballot.ts';
 import { kept } from '../history/kept.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { EventQueue } from './agenda.ts';

@@ -1,6 +1,6 @@
-import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { Store } from '../../src/store/store.ts';
-import type { TraceRecorder } from '../../src/trace/recorder.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { Store } from '../../src/consensus/store/store.ts';
+import type { TraceRecorder } from '../../src/service/trace/recorder.ts';
 import { SeededRandom } from '../history/random.ts';
 import type { EventQueue } from './agenda.ts';
 import type { History } from './history.ts';

@@ -81,7 +81,7 @@ IsRecorded(a, batch) ==
   batch # NoBatch /\ batch.number \in {disk[a].sealed.number, disk[a].open.number}
 
 ----------------------------------------------------------------------------------------------
-(* Durability: src/engine/group-commit.ts *)
+(* Durability: src/consensus/engine/group-commit.ts *)
 
 \* Every flush also persists the lazy changes: the chosen vote, and the removal of the pending batch that it
 \* includes.
@@ -100,7 +100,7 @@ Flush(a) ==
   /\ UNCHANGED <<memory, sent, increments, reads>>
 
 ----------------------------------------------------------------------------------------------
-(* Proposer: src/paxos/proposer.ts *)
+(* Proposer: src/consensus/paxos/proposer.ts *)
 
 PromiseOf(a, ballot) == [ballot |-> ballot, from |-> a, vote |-> disk[a].vote, chosen |-> memory[a].chosen]
 
@@ -168,7 +168,7 @@ ProposerRejected(a, c) ==
   /\ UNCHANGED <<disk, sent, increments, reads, shown>>
 
 ----------------------------------------------------------------------------------------------
-(* Acceptor: src/paxos/acceptor.ts *)
+(* Acceptor: src/consensus/paxos/acceptor.ts *)
 
 \* Phase 1, rule 2.
 AcceptorPrepare(a, ballot) ==
@@ -186,7 +186,7 @@ AcceptorAccept(a, vote) ==
   /\ UNCHANGED <<memory, increments, reads>>
 
 ----------------------------------------------------------------------------------------------
-(* Learner: src/paxos/learner.ts *)
+(* Learner: src/consensus/paxos/learner.ts *)
 
 \* Node `a` learns that `v` is chosen. If `v` includes its in-flight batch, the same step completes the batch
 \* and drops its pending record. A reader therefore always finds a 202 in either this node's watermark or its
@@ -223,7 +223,7 @@ LearnerLearn(a, v) ==
   /\ UNCHANGED <<sent, reads>>
 
 ----------------------------------------------------------------------------------------------
-(* Origin: src/counter/batching/sum-batcher.ts *)
+(* Origin: src/consensus/register/sum-batcher.ts *)
 
 OriginIncrement(a) ==
   LET i == Len(increments) + 1
@@ -278,7 +278,7 @@ OriginApplied(a, v) ==
      /\ UNCHANGED <<disk, sent, reads, shown>>
 
 ----------------------------------------------------------------------------------------------
-(* Reader: src/paxos/reader.ts *)
+(* Reader: src/consensus/paxos/reader.ts *)
 
 \* Every total that has been returned to a client.
 ObservedTotals ==

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { CounterEvent, NodeEvent } from '../../src/trace/events.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { CounterEvent, NodeEvent } from '../../src/service/trace/events.ts';
 import type { Accounts } from './accounts/account.ts';
 import { originAccounts } from './accounts/origin.ts';
 import { checkRoundCompletes, readerAccounts } from './accounts/reader.ts';

@@ -1,4 +1,4 @@
-import { isMajority } from '../../src/paxos/environment.ts';
+import { isMajority } from '../../src/consensus/paxos/environment.ts';
 import { type Case, change, type Forged, followsPhase1, text } from './forgery.ts';
 
 const isLater = (id: unknown) => /^\d+:/.test(text(id));

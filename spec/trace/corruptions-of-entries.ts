@@ -1,5 +1,5 @@
 /** Corruptions of the scripted trace with keys and holds (scripted.ts), for the rules of entries. */
-import { LATEST_VERSION } from '../../src/counter/version.ts';
+import { LATEST_VERSION } from '../../src/consensus/register/version.ts';
 import {
   about,
   any,

@@ -1,8 +1,8 @@
 /** Corruptions of the scripted trace (scripted.ts), for the rules of terms, commit points, purging and ack numbers. */
 
-import { zero } from '../../src/counter/register/state.ts';
-import { LATEST_VERSION } from '../../src/counter/version.ts';
-import { digest } from '../../src/trace/events.ts';
+import { LATEST_VERSION } from '../../src/consensus/register/version.ts';
+import { zero } from '../../src/counter/state/state.ts';
+import { digest } from '../../src/service/trace/events.ts';
 import {
   about,
   advance,

@@ -1,5 +1,5 @@
 import { int64Add } from '../../src/counter/ops/add.ts';
-import { operationsText } from '../../src/trace/events.ts';
+import { operationsText } from '../../src/service/trace/events.ts';
 import { ofWrites } from './corruptions-of-writes.ts';
 import {
   accepts,

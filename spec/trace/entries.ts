@@ -1,7 +1,8 @@
 /** The trace checker's state for the entries of one counter (docs/internals/protocol.md, "Entries"). It grows with their number. */
-import { type Entry, type EntryRow, rowsAbove } from '../../src/counter/entries/recent-entries.ts';
-import { compareVotes } from '../../src/paxos/ballot.ts';
-import { rowText } from '../../src/trace/events.ts';
+
+import { compareVotes } from '../../src/consensus/paxos/ballot.ts';
+import { type Entry, type EntryRow, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
+import { rowText } from '../../src/service/trace/events.ts';
 import { nameOf, type Stamped } from './names.ts';
 import type { Shared } from './nodes.ts';
 import type { Proposal } from './state.ts';

@@ -1,6 +1,6 @@
-import type { Ballot, NodeId, VoteId } from '../../src/paxos/ballot.ts';
-import { majority } from '../../src/paxos/environment.ts';
-import type { EpochText } from '../../src/trace/events.ts';
+import type { Ballot, NodeId, VoteId } from '../../src/consensus/paxos/ballot.ts';
+import { majority } from '../../src/consensus/paxos/environment.ts';
+import type { EpochText } from '../../src/service/trace/events.ts';
 import { demand } from './violation.ts';
 
 /** The members of each epoch and the epoch of each node, at one point in the merged trace. */

@@ -2,7 +2,7 @@ import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { TraceFile } from '../../src/trace/file.ts';
+import { TraceFile } from '../../src/service/trace/file.ts';
 import { check } from './check.ts';
 import { readTrace } from './read.ts';
 

@@ -1,5 +1,5 @@
 /** Corrupts traces, to test that the checker notices. */
-import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import { type Line, parse } from './line.ts';
 import type { Recorded } from './simulated.ts';
 

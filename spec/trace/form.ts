@@ -1,8 +1,9 @@
-/** Validates trace lines: field types, and names in the formats that `src/trace/events.ts` writes. */
+/** Validates trace lines: field types, and names in the formats that `src/service/trace/events.ts` writes. */
+
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import { ID_LENGTH } from '../../src/counter/entries/entry.ts';
 import { KEY_ERRORS } from '../../src/counter/entries/keys.ts';
-import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { CounterEvent, TraceEvent } from '../../src/trace/events.ts';
+import type { CounterEvent, TraceEvent } from '../../src/service/trace/events.ts';
 import type { Line } from './line.ts';
 import { demand } from './violation.ts';
 

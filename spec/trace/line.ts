@@ -1,5 +1,5 @@
-import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { CounterEvent, TraceEvent } from '../../src/trace/events.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { CounterEvent, TraceEvent } from '../../src/service/trace/events.ts';
 import type { RuleViolation } from './violation.ts';
 
 /** An event's node, its incarnation, its sequence number in that incarnation, and its Lamport clock. */

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { nextTerm } from '../../src/paxos/ballot.ts';
-import { ballotText } from '../../src/trace/events.ts';
+import { nextTerm } from '../../src/consensus/paxos/ballot.ts';
+import { ballotText } from '../../src/service/trace/events.ts';
 import { ballotOf } from './names.ts';
 
 test('a ballot name includes the epoch only after the first one', (t) => {

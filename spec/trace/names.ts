@@ -1,11 +1,11 @@
-/** Parses the string formats of `src/trace/events.ts`. */
+/** Parses the string formats of `src/service/trace/events.ts`. */
 
-import type { Acks } from '../../src/counter/batching/acks.ts';
+import type { Ballot, VoteId } from '../../src/consensus/paxos/ballot.ts';
+import type { Acks } from '../../src/consensus/register/acks.ts';
 import { ID_LENGTH } from '../../src/counter/entries/entry.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
-import type { BatchNumber } from '../../src/counter/register/state.ts';
-import type { Ballot, VoteId } from '../../src/paxos/ballot.ts';
-import { type AcksText, ballotText, idText } from '../../src/trace/events.ts';
+import type { BatchNumber } from '../../src/counter/state/state.ts';
+import { type AcksText, ballotText, idText } from '../../src/service/trace/events.ts';
 import { RuleViolation } from './violation.ts';
 
 /** A vote as it appears in an event. */

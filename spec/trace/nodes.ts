@@ -1,12 +1,12 @@
 /** The trace checker's state for whole nodes: what their registers share, their terms, and the write in progress. */
 
-import { type Acks, ackOf } from '../../src/counter/batching/acks.ts';
-import { closedFor } from '../../src/counter/register/closed-time.ts';
-import type { BatchNumber } from '../../src/counter/register/state.ts';
-import { type Ballot, compareVotes, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';
-import { isMajority, majority } from '../../src/paxos/environment.ts';
-import { compareNumbers } from '../../src/paxos/message.ts';
-import { INITIAL_SHARED_STATE } from '../../src/store/store.ts';
+import { type Ballot, compareVotes, type NodeId, type VoteId } from '../../src/consensus/paxos/ballot.ts';
+import { isMajority, majority } from '../../src/consensus/paxos/environment.ts';
+import { compareNumbers } from '../../src/consensus/paxos/message.ts';
+import { type Acks, ackOf } from '../../src/consensus/register/acks.ts';
+import { closedFor } from '../../src/consensus/register/closed-time.ts';
+import { INITIAL_SHARED_STATE } from '../../src/consensus/store/store.ts';
+import type { BatchNumber } from '../../src/counter/state/state.ts';
 import { Epochs } from './epochs.ts';
 import type { Stamped } from './names.ts';
 import { CounterSpec, type Disk, type Site } from './state.ts';

@@ -1,11 +1,11 @@
 /** An event must reach the trace before its effect becomes visible to others. */
 import test from 'ava';
-import type { Transport } from '../../src/cluster/messages.ts';
-import { NO_ACKS } from '../../src/counter/batching/acks.ts';
-import type { Store } from '../../src/store/store.ts';
-import type { TraceEvent } from '../../src/trace/events.ts';
-import { TraceRecorder } from '../../src/trace/recorder.ts';
-import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
+import type { Transport } from '../../src/consensus/cluster/messages.ts';
+import { NO_ACKS } from '../../src/consensus/register/acks.ts';
+import type { Store } from '../../src/consensus/store/store.ts';
+import type { TraceEvent } from '../../src/service/trace/events.ts';
+import { TraceRecorder } from '../../src/service/trace/recorder.ts';
+import { MemoryDisk, MemoryStore } from '../consensus/store/memory-store.ts';
 
 function traced() {
   const log: string[] = [];

@@ -1,6 +1,6 @@
 /** Checks that a node's trace is complete: no gaps in the numbering, and a start and an end for each run. */
-import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { EpochText } from '../../src/trace/events.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { EpochText } from '../../src/service/trace/events.ts';
 import { isWellFormed } from './form.ts';
 import type { Line, SourceLine } from './line.ts';
 import { demand, RuleViolation } from './violation.ts';

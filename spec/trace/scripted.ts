@@ -1,12 +1,13 @@
 /** Short histories with everything that the random plans rarely or never produce. */
-import { holdKey, withKey } from '../../src/api/keys.ts';
+
 import type { BatchedOperation, EntryOperation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
+import { holdKey, withKey } from '../../src/service/api/keys.ts';
+import { TestCluster } from '../consensus/engine/test-cluster.ts';
+import { purge, remove, write } from '../consensus/sync/steps.ts';
 import { keyed } from '../counter/batches.ts';
-import { TestCluster } from '../engine/test-cluster.ts';
-import { purge, remove, write } from '../sync/steps.ts';
 import { type Recorded, recording } from './simulated.ts';
 
 const NODES = ['a', 'b', 'c'];

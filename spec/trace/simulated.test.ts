@@ -1,6 +1,6 @@
 import test from 'ava';
-import { TestCluster } from '../engine/test-cluster.ts';
-import { write } from '../sync/steps.ts';
+import { TestCluster } from '../consensus/engine/test-cluster.ts';
+import { write } from '../consensus/sync/steps.ts';
 import { check, describe } from './check.ts';
 import { change, corrupted, type Forged } from './forgery.ts';
 import { recording, recordSeed, tracesOf } from './simulated.ts';

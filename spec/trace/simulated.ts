@@ -1,10 +1,10 @@
 /** Records traces of simulated clusters. */
-import { nameOf } from '../../src/cluster/configuration.ts';
-import { firstMembership } from '../../src/cluster/membership.ts';
-import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { Store } from '../../src/store/store.ts';
-import type { TraceEvent } from '../../src/trace/events.ts';
-import { TraceRecorder } from '../../src/trace/recorder.ts';
+import { nameOf } from '../../src/consensus/cluster/configuration.ts';
+import { firstMembership } from '../../src/consensus/cluster/membership.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { Store } from '../../src/consensus/store/store.ts';
+import type { TraceEvent } from '../../src/service/trace/events.ts';
+import { TraceRecorder } from '../../src/service/trace/recorder.ts';
 import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from '../simulation/lifecycle/run.ts';
 import { drawPlan, type Plan } from '../simulation/plan.ts';
 import { POLICIES } from '../simulation/policies/run.ts';

@@ -1,13 +1,5 @@
 /** The trace checker's state for one counter. Apart from its entries, its size is bounded, however long the trace is. */
 
-import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
-import {
-  type BatchNumber,
-  type Command,
-  type CounterState,
-  type OperationBatch,
-  zero,
-} from '../../src/counter/register/state.ts';
 import {
   type Ballot,
   compareBallots,
@@ -17,9 +9,17 @@ import {
   type NodeId,
   type VoteId,
   voteId,
-} from '../../src/paxos/ballot.ts';
-import { compareNumbers } from '../../src/paxos/message.ts';
-import { digest, idText } from '../../src/trace/events.ts';
+} from '../../src/consensus/paxos/ballot.ts';
+import { compareNumbers } from '../../src/consensus/paxos/message.ts';
+import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
+import {
+  type BatchNumber,
+  type Command,
+  type CounterState,
+  type OperationBatch,
+  zero,
+} from '../../src/counter/state/state.ts';
+import { digest, idText } from '../../src/service/trace/events.ts';
 import { type Account, openAccount, Recent } from './accounts/account.ts';
 import { ChosenEntries, Rows } from './entries.ts';
 import type { Epochs } from './epochs.ts';

@@ -2,13 +2,13 @@
  * A few real cores whose clocks, disks and messages the test controls one by one. Heartbeats and membership gossip are the
  * exception: they arrive immediately, and are not reported.
  */
-import type { PeerMessage } from '../../src/cluster/messages.ts';
-import type { Acks } from '../../src/counter/batching/acks.ts';
-import type { CoreReply } from '../../src/engine/requests.ts';
-import type { Core } from '../../src/node/core.ts';
-import type { NodeId } from '../../src/paxos/ballot.ts';
-import { TestNode } from '../engine/test-node.ts';
-import { MemoryDisk } from '../store/memory-store.ts';
+import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
+import type { CoreReply } from '../../src/consensus/engine/requests.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { Acks } from '../../src/consensus/register/acks.ts';
+import type { Core } from '../../src/service/counter-core.ts';
+import { TestNode } from '../consensus/engine/test-node.ts';
+import { MemoryDisk } from '../consensus/store/memory-store.ts';
 
 export interface InFlight {
   readonly from: NodeId;

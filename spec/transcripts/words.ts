@@ -1,9 +1,9 @@
-import type { PeerMessage } from '../../src/cluster/messages.ts';
-import type { CoreReply } from '../../src/engine/requests.ts';
-import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
+import type { CoreReply } from '../../src/consensus/engine/requests.ts';
+import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import { ballotWords, idWords, messageWords, numberWords, voteWords } from '../consensus/paxos/words.ts';
+import type { MemoryDisk } from '../consensus/store/memory-store.ts';
 import { answerWords, counting, pendingWords } from '../counter/words.ts';
-import { ballotWords, idWords, messageWords, numberWords, voteWords } from '../paxos/words.ts';
-import type { MemoryDisk } from '../store/memory-store.ts';
 import type { InFlight } from './bench.ts';
 
 export function inFlightWords({ from, to, message }: InFlight): string {

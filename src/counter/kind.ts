@@ -2,7 +2,7 @@
  * The contracts that the files in ops/ implement. A kind is the only source of facts about its operations, and no member
  * has a default, so the compiler demands each of them from a new kind.
  */
-import type { ByteReader, ByteWriter } from '../bytes.ts';
+import type { ByteReader, ByteWriter } from '../base/bytes.ts';
 import type { Change } from './entries/change.ts';
 import type { Content, Key } from './entries/entry.ts';
 import type { Bounds } from './limits/bounds.ts';

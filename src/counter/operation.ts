@@ -2,7 +2,7 @@
  * The registry of operations. An operation is a request whose result depends on the counter's value, such as "add 2 if the
  * total stays at or below 300". Each kind has one file in ops/, and CONTRIBUTING.md describes how to add another.
  */
-import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../base/bytes.ts';
 import { withinRefundableRuns, withLongerHistory } from './accounts/account.ts';
 import { type Authored, type Change, decodeAuthor, encodeAuthor } from './entries/change.ts';
 import type { Key } from './entries/entry.ts';

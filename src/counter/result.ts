@@ -1,7 +1,7 @@
 /** The result that all kinds of operations share. */
 
-import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { MAX_CALENDAR_BYTES } from '../limits.ts';
+import type { ByteReader, ByteWriter } from '../base/bytes.ts';
+import { MAX_CALENDAR_BYTES } from '../base/limits.ts';
 import { decodeGrant, encodeGrant, type GrantReport } from './accounts/credits.ts';
 import type { Meter } from './limits/meters.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from './value.ts';

@@ -4,8 +4,8 @@
  * All times are Unix times in milliseconds, taken from the cluster time of the proposer that applies an operation.
  */
 
-import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { MAX_CLOCK_SKEW_MS, MAX_OPERATION_DIGITS, MAX_STORED_METERS, MAX_TIME_MS } from '../limits.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../base/bytes.ts';
+import { MAX_CLOCK_SKEW_MS, MAX_OPERATION_DIGITS, MAX_STORED_METERS, MAX_TIME_MS } from '../base/limits.ts';
 import {
   type Account,
   accountAt,

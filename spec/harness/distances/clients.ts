@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { LoadClient, type LoadResponse } from '../../../src/cli/load-client.ts';
+import { LoadClient, type LoadResponse } from '../../../src/app/cli/load-client.ts';
 import type { Instance } from '../instance.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { leaderAmong } from '../../../bench/load/metrics.ts';
 import { stolenSeconds } from '../../../bench/load/process-stats.ts';
-import type { ConfigReport } from '../../../src/api/service.ts';
+import type { ConfigReport } from '../../../src/service/api/service.ts';
 import type { Instance } from '../instance.ts';
 import { type Waits, waits } from '../measures.ts';
 import type { Site } from '../site.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { LINK_PROBE_INTERVAL_MS, scaleOf } from '../../../src/limits.ts';
-import { paddingPeriod } from '../../../src/transport/prober.ts';
+import { LINK_PROBE_INTERVAL_MS, scaleOf } from '../../../src/base/limits.ts';
+import { paddingPeriod } from '../../../src/consensus/transport/prober.ts';
 import type { Stage } from '../stage.ts';
 import { HOT, type Scenario } from './scenario.ts';
 

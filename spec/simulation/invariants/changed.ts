@@ -1,5 +1,5 @@
-import { type Membership, membersOf } from '../../../src/cluster/membership.ts';
-import { compareVotes } from '../../../src/paxos/ballot.ts';
+import { type Membership, membersOf } from '../../../src/consensus/cluster/membership.ts';
+import { compareVotes } from '../../../src/consensus/paxos/ballot.ts';
 import type { Cluster } from '../cluster.ts';
 
 /**

@@ -1,9 +1,9 @@
 /** The rules that keep two epochs apart (protocol.md, "Membership changes"), checked against a node's disk. */
-import type { PeerMessage } from '../../../src/cluster/messages.ts';
-import { compareVotes, type NodeId } from '../../../src/paxos/ballot.ts';
-import type { NamedRegister } from '../../../src/store/store.ts';
+import type { PeerMessage } from '../../../src/consensus/cluster/messages.ts';
+import { compareVotes, type NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import type { NamedRegister } from '../../../src/consensus/store/store.ts';
+import type { MemoryDisk } from '../../consensus/store/memory-store.ts';
 import { InvariantViolation } from '../../history/operation.ts';
-import type { MemoryDisk } from '../../store/memory-store.ts';
 
 /** A node that has closed an epoch accepts no more of its votes. It may still acquire one by transfer. */
 export function closed(node: NodeId, { counter, register }: NamedRegister, disk: MemoryDisk): void {

@@ -1,6 +1,12 @@
-import { type CounterState, zero } from '../../../src/counter/register/state.ts';
-import { encodeState } from '../../../src/counter/register/state-format.ts';
-import { compareVotes, higherVote, type NodeId, type Vote, type VoteId } from '../../../src/paxos/ballot.ts';
+import {
+  compareVotes,
+  higherVote,
+  type NodeId,
+  type Vote,
+  type VoteId,
+} from '../../../src/consensus/paxos/ballot.ts';
+import { type CounterState, zero } from '../../../src/counter/state/state.ts';
+import { encodeState } from '../../../src/counter/state/state-format.ts';
 import { describeVote } from '../journal.ts';
 import { Violation } from '../violation.ts';
 

@@ -4,7 +4,7 @@ import {
   compareVotes,
   higherBallot,
   type NodeId,
-} from '../../../src/paxos/ballot.ts';
+} from '../../../src/consensus/paxos/ballot.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import type { Sending } from '../sending.ts';
 

@@ -1,4 +1,9 @@
-import { type Ballot, compareBallots, isTermBallot, type NodeId } from '../../../src/paxos/ballot.ts';
+import {
+  type Ballot,
+  compareBallots,
+  isTermBallot,
+  type NodeId,
+} from '../../../src/consensus/paxos/ballot.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import { describeBallot } from '../journal.ts';
 import type { Sending } from '../sending.ts';

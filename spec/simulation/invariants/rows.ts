@@ -1,8 +1,8 @@
-import { type EntryRow, rowsAbove } from '../../../src/counter/entries/recent-entries.ts';
-import type { CounterState } from '../../../src/counter/register/state.ts';
-import { compareVotes, type NodeId, type Vote } from '../../../src/paxos/ballot.ts';
-import { type EntryWrite, entryKey, type SharedState } from '../../../src/store/store.ts';
-import type { MemoryDisk } from '../../store/memory-store.ts';
+import { compareVotes, type NodeId, type Vote } from '../../../src/consensus/paxos/ballot.ts';
+import { type EntryRow, rowsAbove } from '../../../src/consensus/register/recent-entries.ts';
+import { type EntryWrite, entryKey, type SharedState } from '../../../src/consensus/store/store.ts';
+import type { CounterState } from '../../../src/counter/state/state.ts';
+import type { MemoryDisk } from '../../consensus/store/memory-store.ts';
 import { describeVote } from '../journal.ts';
 import { Violation } from '../violation.ts';
 

@@ -1,4 +1,4 @@
-import { compareVotes } from '../../../src/paxos/ballot.ts';
+import { compareVotes } from '../../../src/consensus/paxos/ballot.ts';
 import type { Cluster } from '../cluster.ts';
 import type { History } from '../history.ts';
 import { describeVote } from '../journal.ts';

@@ -1,12 +1,12 @@
-import { plainKey, withKey } from '../../../src/api/keys.ts';
+import { MIN_RETENTION_MS } from '../../../src/base/limits.ts';
+import type { CoreReply } from '../../../src/consensus/engine/requests.ts';
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import type { Snapshot } from '../../../src/consensus/store/store.ts';
 import type { BatchedOperation, Operation } from '../../../src/counter/operation.ts';
 import type { Add } from '../../../src/counter/ops/add.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
-import type { CoreReply } from '../../../src/engine/requests.ts';
-import { MIN_RETENTION_MS } from '../../../src/limits.ts';
-import type { Core } from '../../../src/node/core.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
-import type { Snapshot } from '../../../src/store/store.ts';
+import { plainKey, withKey } from '../../../src/service/api/keys.ts';
+import type { Core } from '../../../src/service/counter-core.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host, Process } from '../host.ts';

@@ -1,20 +1,20 @@
 import { isDeepStrictEqual } from 'node:util';
-import { allOrNothing } from '../../../src/api/all-or-nothing.ts';
+import type { Snapshot } from '../../../src/consensus/store/store.ts';
+import type { BatchedOperation } from '../../../src/counter/operation.ts';
+import { allOrNothing } from '../../../src/service/api/all-or-nothing.ts';
 import type {
   AllOrNothing,
   AllOrNothingResult,
   Execute,
   Result,
   WriteRequest,
-} from '../../../src/api/execute.ts';
-import { withKey } from '../../../src/api/keys.ts';
-import { type Reasons, resultOf } from '../../../src/api/reasons.ts';
-import { backupOf } from '../../../src/backup/export.ts';
-import { isEntry } from '../../../src/backup/records.ts';
-import type { BatchedOperation } from '../../../src/counter/operation.ts';
-import type { Snapshot } from '../../../src/store/store.ts';
-import { viewOf } from '../../api/cluster.ts';
+} from '../../../src/service/api/execute.ts';
+import { withKey } from '../../../src/service/api/keys.ts';
+import { type Reasons, resultOf } from '../../../src/service/api/reasons.ts';
+import { backupOf } from '../../../src/service/backup/export.ts';
+import { isEntry } from '../../../src/service/backup/records.ts';
 import type { SeededRandom } from '../../history/random.ts';
+import { viewOf } from '../../service/api/cluster.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host } from '../host.ts';
 import { Violation } from '../violation.ts';

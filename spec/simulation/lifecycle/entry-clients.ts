@@ -1,4 +1,3 @@
-import { digestOf, holdKey, type KeyName, parseSequence, plainKey, withKey } from '../../../src/api/keys.ts';
 import { isSameRequest } from '../../../src/counter/entries/digest.ts';
 import { type Bounds, UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../../src/counter/limits/meters.ts';
@@ -6,6 +5,14 @@ import type { AnyOperation, EntryOperation, Operation } from '../../../src/count
 import { DELETE } from '../../../src/counter/ops/delete.ts';
 import { ERASE } from '../../../src/counter/ops/erase.ts';
 import { GET } from '../../../src/counter/ops/get.ts';
+import {
+  digestOf,
+  holdKey,
+  type KeyName,
+  parseSequence,
+  plainKey,
+  withKey,
+} from '../../../src/service/api/keys.ts';
 import { uuidAt } from '../../counter/uuids.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';

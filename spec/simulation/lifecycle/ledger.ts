@@ -1,11 +1,23 @@
 import { isDeepStrictEqual } from 'node:util';
-import { ackOf } from '../../../src/counter/batching/acks.ts';
+import {
+  compareBallots,
+  compareVotes,
+  type NodeId,
+  type Vote,
+  type VoteId,
+} from '../../../src/consensus/paxos/ballot.ts';
+import type { Derivation } from '../../../src/consensus/paxos/effects.ts';
+import type { Machine } from '../../../src/consensus/paxos/environment.ts';
+import { compareNumbers, EMPTY_REGISTER } from '../../../src/consensus/paxos/message.ts';
+import { ackOf } from '../../../src/consensus/register/acks.ts';
+import type { ClosedTimes } from '../../../src/consensus/register/closed-time.ts';
+import { type EntryRow, recentEntry, rowsAbove } from '../../../src/consensus/register/recent-entries.ts';
+import { encodedState } from '../../../src/consensus/register/vote.ts';
+import { type CounterRegister, entryKey, type SharedState } from '../../../src/consensus/store/store.ts';
 import type { OperationReply } from '../../../src/counter/batching/operation-batcher.ts';
 import { decodeContent } from '../../../src/counter/entries/entry.ts';
 import { decodeVerdicts } from '../../../src/counter/entries/keys.ts';
-import { type EntryRow, recentEntry, rowsAbove } from '../../../src/counter/entries/recent-entries.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
-import type { ClosedTimes } from '../../../src/counter/register/closed-time.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
@@ -15,22 +27,10 @@ import {
   type OperationBatch,
   outcomeOf,
   zero,
-} from '../../../src/counter/register/state.ts';
-import { decodeState } from '../../../src/counter/register/state-format.ts';
-import { encodedState } from '../../../src/counter/register/vote.ts';
+} from '../../../src/counter/state/state.ts';
+import { decodeState } from '../../../src/counter/state/state-format.ts';
 import { hasTimes, visibleValue } from '../../../src/counter/value.ts';
-import {
-  compareBallots,
-  compareVotes,
-  type NodeId,
-  type Vote,
-  type VoteId,
-} from '../../../src/paxos/ballot.ts';
-import type { Derivation } from '../../../src/paxos/effects.ts';
-import type { Machine } from '../../../src/paxos/environment.ts';
-import { compareNumbers, EMPTY_REGISTER } from '../../../src/paxos/message.ts';
-import { type CounterRegister, entryKey, type SharedState } from '../../../src/store/store.ts';
-import type { MemoryDisk } from '../../store/memory-store.ts';
+import type { MemoryDisk } from '../../consensus/store/memory-store.ts';
 import { History, nameOf, type ObservedWrite } from '../history.ts';
 import { covers, describeRow } from '../invariants/rows.ts';
 import { Violation } from '../violation.ts';

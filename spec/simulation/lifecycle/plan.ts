@@ -1,5 +1,5 @@
-import { RECOVERY_DELAY_TICKS } from '../../../src/api/recovery.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import { RECOVERY_DELAY_TICKS } from '../../../src/service/api/recovery.ts';
 import type { RandomState, SeededRandom } from '../../history/random.ts';
 import { changes } from '../changes.ts';
 import type { Settings } from '../host.ts';

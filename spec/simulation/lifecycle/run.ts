@@ -1,13 +1,13 @@
 /** Runs in which counters are deleted, expire, are purged and come back, under every kind of fault. */
-import type { PeerMessage } from '../../../src/cluster/messages.ts';
-import type { CounterEffect } from '../../../src/counter/register/counter.ts';
-import { counterMachine } from '../../../src/counter/register/machine.ts';
-import type { CounterTypes } from '../../../src/counter/register/state.ts';
+import type { PeerMessage } from '../../../src/consensus/cluster/messages.ts';
+import type { LoadedCounter } from '../../../src/consensus/engine/loaded-counters.ts';
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import type { Machine } from '../../../src/consensus/paxos/environment.ts';
+import type { CounterEffect } from '../../../src/consensus/register/counter.ts';
+import { counterMachine } from '../../../src/counter/machine.ts';
+import type { CounterTypes } from '../../../src/counter/state/state.ts';
 import { visibleValue } from '../../../src/counter/value.ts';
-import type { LoadedCounter } from '../../../src/engine/loaded-counters.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
-import type { Machine } from '../../../src/paxos/environment.ts';
-import type { TraceRecorder } from '../../../src/trace/recorder.ts';
+import type { TraceRecorder } from '../../../src/service/trace/recorder.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import { EventQueue } from '../agenda.ts';
 import { Cluster } from '../cluster.ts';

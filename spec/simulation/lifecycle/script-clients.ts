@@ -1,6 +1,6 @@
 import type { Operation } from '../../../src/counter/operation.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
-import { ScriptCaller, type ScriptOutcome } from '../../../src/resp/scripts/runner.ts';
+import { ScriptCaller, type ScriptOutcome } from '../../../src/protocols/resp/scripts/runner.ts';
 import { add } from '../../counter/operations.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';

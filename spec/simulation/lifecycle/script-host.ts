@@ -1,12 +1,9 @@
 /** Runs the real script runner on a simulated node. Functions stand in for Lua, and the ledger is the oracle. */
-import type { Execute, Result, WriteRequest } from '../../../src/api/execute.ts';
-import { resultOf, unavailable } from '../../../src/api/reasons.ts';
-import type { NodeService } from '../../../src/api/service.ts';
-import { type Client, NO_TOKENS } from '../../../src/auth/access.ts';
+
 import { NO_EFFECT, withOperation, writesOf } from '../../../src/counter/net-effect.ts';
 import { applyOperation, type Operation } from '../../../src/counter/operation.ts';
 import type { Write } from '../../../src/counter/ops/if-unchanged.ts';
-import { valueIn } from '../../../src/counter/register/state.ts';
+import { valueIn } from '../../../src/counter/state/state.ts';
 import { latestValue, type Value, visibleValue } from '../../../src/counter/value.ts';
 import type {
   Interpreter,
@@ -16,9 +13,17 @@ import type {
   ScriptCall,
   ScriptRound,
   ThreadName,
-} from '../../../src/resp/scripts/round.ts';
-import { type ScriptCaller, type ScriptOutcome, ScriptRunner } from '../../../src/resp/scripts/runner.ts';
-import { ScriptMetrics } from '../../../src/statistics/metrics.ts';
+} from '../../../src/protocols/resp/scripts/round.ts';
+import {
+  type ScriptCaller,
+  type ScriptOutcome,
+  ScriptRunner,
+} from '../../../src/protocols/resp/scripts/runner.ts';
+import type { Execute, Result, WriteRequest } from '../../../src/service/api/execute.ts';
+import { resultOf, unavailable } from '../../../src/service/api/reasons.ts';
+import type { NodeService } from '../../../src/service/api/service.ts';
+import { type Client, NO_TOKENS } from '../../../src/service/auth/access.ts';
+import { ScriptMetrics } from '../../../src/service/statistics/metrics.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host, Process } from '../host.ts';

@@ -1,9 +1,10 @@
 /** Checks where the leader ends up at real distances, and what a move costs (docs/internals/protocol.md, "Handovers"). */
+
+import { majority } from '../../../src/consensus/paxos/environment.ts';
+import type { MoveResult } from '../../../src/consensus/sync/placement.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
-import { majority } from '../../../src/paxos/environment.ts';
-import type { MoveResult } from '../../../src/sync/placement.ts';
-import { keyed, keyOf } from '../../api/cluster.ts';
 import type { SeededRandom } from '../../history/random.ts';
+import { keyed, keyOf } from '../../service/api/cluster.ts';
 import type { AnyPlan, Observer, Report, Simulation } from '../simulation.ts';
 import { must, Violation } from '../violation.ts';
 import { rng } from '../world.ts';

@@ -1,8 +1,9 @@
 /** Checks that the healthy nodes serve every kind of request while a fault stays in place (docs/guarantees.md, "Availability"). */
-import type { Request, Result } from '../../../src/api/execute.ts';
+
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
-import { all, COMMIT, keyed, keyOf, onHold, part, place } from '../../api/cluster.ts';
+import type { Request, Result } from '../../../src/service/api/execute.ts';
+import { all, COMMIT, keyed, keyOf, onHold, part, place } from '../../service/api/cluster.ts';
 import { type Observer, type Report, type Simulation, violationIn } from '../simulation.ts';
 import { readSnapshot } from '../snapshot.ts';
 import { must, Violation } from '../violation.ts';

@@ -1,16 +1,26 @@
 /** Simulated nodes that also run the real mesh, links and wire format, over ordered connections with a bandwidth. */
-import { allOrNothing } from '../../../src/api/all-or-nothing.ts';
-import type { CounterRequest, Execute, Result } from '../../../src/api/execute.ts';
-import { HEADER_BYTES } from '../../../src/codec/frame.ts';
-import { readinessOf } from '../../../src/membership/report.ts';
-import type { Core } from '../../../src/node/core.ts';
-import { submit } from '../../../src/node/service.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
-import type { ChannelHandler, Connection } from '../../../src/transport/channel.ts';
-import { dials, hello, type LinkSettings, type PeerRegistry } from '../../../src/transport/hello.ts';
-import { Mesh } from '../../../src/transport/mesh.ts';
-import { HANDSHAKE_TIMEOUT_MS, linkTimings, MAX_DIAL_BACKOFF_MS } from '../../../src/transport/timings.ts';
-import { REASONS } from '../../api/cluster.ts';
+
+import { submit } from '../../../src/app/node/service.ts';
+import { HEADER_BYTES } from '../../../src/consensus/codec/frame.ts';
+import { readinessOf } from '../../../src/consensus/membership/report.ts';
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import type { ChannelHandler, Connection } from '../../../src/consensus/transport/channel.ts';
+import {
+  dials,
+  hello,
+  type LinkSettings,
+  type PeerRegistry,
+} from '../../../src/consensus/transport/hello.ts';
+import { Mesh } from '../../../src/consensus/transport/mesh.ts';
+import {
+  HANDSHAKE_TIMEOUT_MS,
+  linkTimings,
+  MAX_DIAL_BACKOFF_MS,
+} from '../../../src/consensus/transport/timings.ts';
+import { allOrNothing } from '../../../src/service/api/all-or-nothing.ts';
+import type { CounterRequest, Execute, Result } from '../../../src/service/api/execute.ts';
+import type { Core } from '../../../src/service/counter-core.ts';
+import { REASONS } from '../../service/api/cluster.ts';
 import { EventQueue } from '../agenda.ts';
 import { History } from '../history.ts';
 import { Host, type Process } from '../host.ts';

@@ -1,10 +1,11 @@
 /** What the clients of one customer have seen, and the promises that it must satisfy. It never looks inside a node. */
+
+import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/base/limits.ts';
 import type { GrantReport } from '../../../src/counter/accounts/credits.ts';
 import type { Assignment, Resolved } from '../../../src/counter/limits/policy.ts';
 import type { UsagePeriod } from '../../../src/counter/limits/usage.ts';
 import type { OperationResult } from '../../../src/counter/result.ts';
 import type { Value } from '../../../src/counter/value.ts';
-import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
 import { Violation } from '../violation.ts';
 import {
   assignmentOf,

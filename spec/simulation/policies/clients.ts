@@ -1,9 +1,8 @@
 /** Sends requests to the nodes' cores, and records their outcomes in each customer's account. */
 
-import { allOrNothing } from '../../../src/api/all-or-nothing.ts';
-import type { AllOrNothingResult, Execute, Result, WriteRequest } from '../../../src/api/execute.ts';
-import { grantKey, withKey } from '../../../src/api/keys.ts';
-import { resultOf } from '../../../src/api/reasons.ts';
+import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS, UNLIMITED } from '../../../src/base/limits.ts';
+import type { CoreReply } from '../../../src/consensus/engine/requests.ts';
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { NO_EXPIRY } from '../../../src/counter/accounts/credits.ts';
 import { changeOf } from '../../../src/counter/entries/change.ts';
 import { DIGEST_LENGTH } from '../../../src/counter/entries/digest.ts';
@@ -13,11 +12,12 @@ import type { Governed } from '../../../src/counter/limits/policy.ts';
 import { usageOf } from '../../../src/counter/limits/usage.ts';
 import type { BatchedOperation, Operation } from '../../../src/counter/operation.ts';
 import { ERASE } from '../../../src/counter/ops/erase.ts';
-import { zero } from '../../../src/counter/register/state.ts';
-import type { CoreReply } from '../../../src/engine/requests.ts';
-import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS, MAX_RETENTION_MS, UNLIMITED } from '../../../src/limits.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
-import { REASONS, viewOf } from '../../api/cluster.ts';
+import { zero } from '../../../src/counter/state/state.ts';
+import { allOrNothing } from '../../../src/service/api/all-or-nothing.ts';
+import type { AllOrNothingResult, Execute, Result, WriteRequest } from '../../../src/service/api/execute.ts';
+import { grantKey, withKey } from '../../../src/service/api/keys.ts';
+import { resultOf } from '../../../src/service/api/reasons.ts';
+import { REASONS, viewOf } from '../../service/api/cluster.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host } from '../host.ts';
 import { readSnapshot, type SnapshotResult } from '../snapshot.ts';

@@ -1,5 +1,5 @@
-import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
+import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/base/limits.ts';
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Step } from '../steps.ts';
 import { drawFaultRates, FAULTS, named } from '../swarm.ts';

@@ -1,12 +1,12 @@
 /** Runs in which plans change while clients write and a job bills them (docs/internals/protocol.md, "Assignments" to "Credits"). */
 
+import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/base/limits.ts';
+import type { NodeId, Vote } from '../../../src/consensus/paxos/ballot.ts';
 import { keptUntil } from '../../../src/counter/accounts/credits.ts';
 import { isUnfinishedGroup } from '../../../src/counter/holds/hold-groups.ts';
 import { longestPeriodOf } from '../../../src/counter/limits/calendar.ts';
 import { MAX_HOLD_DELAY_MS } from '../../../src/counter/limits/meters.ts';
-import type { CounterState } from '../../../src/counter/register/state.ts';
-import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../src/limits.ts';
-import type { NodeId, Vote } from '../../../src/paxos/ballot.ts';
+import type { CounterState } from '../../../src/counter/state/state.ts';
 import { EventQueue } from '../agenda.ts';
 import { Cluster } from '../cluster.ts';
 import { converge, settle, waitUntil } from '../convergence.ts';

@@ -1,7 +1,8 @@
 /** Checks what the clients of one customer have seen against its chosen states, which are passed in order. */
 
 import { deepStrictEqual } from 'node:assert/strict';
-import { grantKey } from '../../../src/api/keys.ts';
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import { rowsAbove } from '../../../src/consensus/register/recent-entries.ts';
 import { creditsLeft, takenFrom } from '../../../src/counter/accounts/credits.ts';
 import { paidBy } from '../../../src/counter/accounts/ledger.ts';
 import {
@@ -11,12 +12,11 @@ import {
   type GrantEntry,
   NAMESPACES,
 } from '../../../src/counter/entries/entry.ts';
-import { rowsAbove } from '../../../src/counter/entries/recent-entries.ts';
 import { held, heldIn } from '../../../src/counter/holds/hold-groups.ts';
-import { unsealed } from '../../../src/counter/register/sealed.ts';
-import type { BatchNumber, CounterState } from '../../../src/counter/register/state.ts';
+import { unsealed } from '../../../src/counter/state/sealed.ts';
+import type { BatchNumber, CounterState } from '../../../src/counter/state/state.ts';
 import type { Value } from '../../../src/counter/value.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
+import { grantKey } from '../../../src/service/api/keys.ts';
 import { EPOCH } from '../host.ts';
 import { must } from '../violation.ts';
 import { type Account, hex, sum } from './account.ts';

@@ -2,10 +2,11 @@
  * Extra state beyond that of the rules: the earlier events for one counter on one node, which later events
  * on any node must be consistent with.
  */
-import type { BatchNumber } from '../../../src/counter/register/state.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
-import { compareNumbers } from '../../../src/paxos/message.ts';
-import type { CounterEvent } from '../../../src/trace/events.ts';
+
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
+import type { BatchNumber } from '../../../src/counter/state/state.ts';
+import type { CounterEvent } from '../../../src/service/trace/events.ts';
 import type { Part } from '../names.ts';
 import type { Rules } from '../rules/rule.ts';
 

@@ -1,8 +1,9 @@
 /** Batches at their origin: each increment is answered once, and the durable records match the 202s. */
-import type { BatchNumber } from '../../../src/counter/register/state.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
-import { compareNumbers } from '../../../src/paxos/message.ts';
-import { numberText } from '../../../src/trace/events.ts';
+
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
+import type { BatchNumber } from '../../../src/counter/state/state.ts';
+import { numberText } from '../../../src/service/trace/events.ts';
 import { numberOf, type Part, partOf, sentOf } from '../names.ts';
 import { recordOf } from '../rules/disk.ts';
 import type { CounterSpec, Site } from '../state.ts';

@@ -1,8 +1,8 @@
 /** Read rounds: every node counted as a responder has replied, and every reply is to a round that exists. */
 
-import type { NodeId } from '../../../src/paxos/ballot.ts';
-import { compareNumbers } from '../../../src/paxos/message.ts';
-import { numberText } from '../../../src/trace/events.ts';
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
+import { numberText } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import { numberOf } from '../names.ts';
 import type { CounterSpec } from '../state.ts';

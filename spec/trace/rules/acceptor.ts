@@ -7,8 +7,8 @@ import {
   higherVote,
   isTermBallot,
   type VoteId,
-} from '../../../src/paxos/ballot.ts';
-import { isCaughtUp } from '../../../src/paxos/environment.ts';
+} from '../../../src/consensus/paxos/ballot.ts';
+import { isCaughtUp } from '../../../src/consensus/paxos/environment.ts';
 import { ballotOf, nameOf, type Voted, votedOf, votedOrNone } from '../names.ts';
 import type { CounterSpec, Site } from '../state.ts';
 import { demand } from '../violation.ts';

@@ -1,11 +1,11 @@
 /** Rules for ack numbers (docs/internals/protocol.md, "Ack numbers"). The rules for proposers check how they are used. */
 
-import { ackOf, mergeAcks } from '../../../src/counter/batching/acks.ts';
-import { closedFor } from '../../../src/counter/register/closed-time.ts';
-import type { BatchNumber } from '../../../src/counter/register/state.ts';
-import { compareVotes } from '../../../src/paxos/ballot.ts';
-import { compareNumbers } from '../../../src/paxos/message.ts';
-import { numberText } from '../../../src/trace/events.ts';
+import { compareVotes } from '../../../src/consensus/paxos/ballot.ts';
+import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
+import { ackOf, mergeAcks } from '../../../src/consensus/register/acks.ts';
+import { closedFor } from '../../../src/consensus/register/closed-time.ts';
+import type { BatchNumber } from '../../../src/counter/state/state.ts';
+import { numberText } from '../../../src/service/trace/events.ts';
 import { acksOf, nameOf } from '../names.ts';
 import type { NodeSpec } from '../nodes.ts';
 import type { Site } from '../state.ts';

@@ -1,7 +1,8 @@
 /** Durability rules (docs/internals/protocol.md, "Storage"): each write is an atomic snapshot, and a crash loses at most the last. */
-import { ackOf, mergeAcks } from '../../../src/counter/batching/acks.ts';
-import { compareNumbers } from '../../../src/paxos/message.ts';
-import { type CounterEvent, numberText, type SharedText } from '../../../src/trace/events.ts';
+
+import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
+import { ackOf, mergeAcks } from '../../../src/consensus/register/acks.ts';
+import { type CounterEvent, numberText, type SharedText } from '../../../src/service/trace/events.ts';
 import { acksOf, ballotOrNone, nameOf, type Part, partOf, votedOrNone } from '../names.ts';
 import type { ClusterSpec, Flush, NodeSpec, Shared } from '../nodes.ts';
 import type { Disk, Register, Site } from '../state.ts';

@@ -1,10 +1,11 @@
 /** Rules for entries and their rows (docs/internals/protocol.md, "Entries"). The rule numbers refer to that section. */
+
+import { PURGE_DELAY_MS } from '../../../src/base/limits.ts';
+import { compareVotes, higherVote } from '../../../src/consensus/paxos/ballot.ts';
+import { evicted, restamped, rowsAbove, stamped } from '../../../src/consensus/register/recent-entries.ts';
 import type { KeyContext } from '../../../src/counter/entries/keys.ts';
-import { evicted, restamped, rowsAbove, stamped } from '../../../src/counter/entries/recent-entries.ts';
-import { type CounterState, withEntries } from '../../../src/counter/register/state.ts';
-import { PURGE_DELAY_MS } from '../../../src/limits.ts';
-import { compareVotes, higherVote } from '../../../src/paxos/ballot.ts';
-import { rowText } from '../../../src/trace/events.ts';
+import { type CounterState, withEntries } from '../../../src/counter/state/state.ts';
+import { rowText } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import { entryIdOf, nameOf, type Stamped, stampedOf, votedOf, votedOrNone } from '../names.ts';
 import type { RowChanges } from '../nodes.ts';

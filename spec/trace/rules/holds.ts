@@ -1,10 +1,10 @@
 /** Says independently of the nodes' state machine what one batch may do to a hold (docs/internals/protocol.md, "Holds", rule 7). */
 import { isDeepStrictEqual } from 'node:util';
+import { recentEntry } from '../../../src/consensus/register/recent-entries.ts';
 import { decodeContent, type Hold } from '../../../src/counter/entries/entry.ts';
 import type { KeyContext } from '../../../src/counter/entries/keys.ts';
-import { recentEntry } from '../../../src/counter/entries/recent-entries.ts';
 import type { KeyedOperation } from '../../../src/counter/operation.ts';
-import type { Command, CounterState } from '../../../src/counter/register/state.ts';
+import type { Command, CounterState } from '../../../src/counter/state/state.ts';
 import { demand } from '../violation.ts';
 
 /** `after` is `before` with `command` applied. */

@@ -1,5 +1,7 @@
 /** Rules for batches of operations: each result must follow from the chosen state that the response cites. */
 
+import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
 import { decodeVerdicts } from '../../../src/counter/entries/keys.ts';
 import {
   applyOperation,
@@ -9,17 +11,15 @@ import {
   isResolved,
   mayBeRejected,
 } from '../../../src/counter/operation.ts';
+import type { OperationResult } from '../../../src/counter/result.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
   type OperationBatch,
   outcomeOf,
   valueIn,
-} from '../../../src/counter/register/state.ts';
-import type { OperationResult } from '../../../src/counter/result.ts';
-import type { NodeId } from '../../../src/paxos/ballot.ts';
-import { compareNumbers } from '../../../src/paxos/message.ts';
-import { holdText, numberText } from '../../../src/trace/events.ts';
+} from '../../../src/counter/state/state.ts';
+import { holdText, numberText } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import { amountOf, numberOf, operationsOf } from '../names.ts';
 import type { CounterSpec, OperationSeal } from '../state.ts';

@@ -1,8 +1,9 @@
 /** Rules for sums at their origin, and for responses to clients (docs/internals/protocol.md, "Responses"). */
-import type { CounterState } from '../../../src/counter/register/state.ts';
-import { compareVotes, type NodeId } from '../../../src/paxos/ballot.ts';
-import { compareNumbers } from '../../../src/paxos/message.ts';
-import { numberText } from '../../../src/trace/events.ts';
+
+import { compareVotes, type NodeId } from '../../../src/consensus/paxos/ballot.ts';
+import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
+import type { CounterState } from '../../../src/counter/state/state.ts';
+import { numberText } from '../../../src/service/trace/events.ts';
 import { amountOf, nameOf, type Part, partOf, votedOf } from '../names.ts';
 import type { CounterSpec, Site } from '../state.ts';
 import { demand } from '../violation.ts';

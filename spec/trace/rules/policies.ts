@@ -3,13 +3,13 @@
  * machine, so these rules say independently what one batch may do.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { MAX_CLOSED_PERIODS } from '../../../src/base/limits.ts';
 import { creditsLeft } from '../../../src/counter/accounts/credits.ts';
 import { longestPeriodOf } from '../../../src/counter/limits/calendar.ts';
 import type { Meter } from '../../../src/counter/limits/meters.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
-import { unsealed } from '../../../src/counter/register/sealed.ts';
-import { type Command, type CounterState, lastAppliedBatch } from '../../../src/counter/register/state.ts';
-import { MAX_CLOSED_PERIODS } from '../../../src/limits.ts';
+import { unsealed } from '../../../src/counter/state/sealed.ts';
+import { type Command, type CounterState, lastAppliedBatch } from '../../../src/counter/state/state.ts';
 import { demand } from '../violation.ts';
 
 /** `after` is `before` with `command` applied at the proposer's time `now`. */

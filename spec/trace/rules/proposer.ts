@@ -1,8 +1,5 @@
 /** Rules for proposers (docs/internals/protocol.md, "Phase 1", "Phase 2", "Terms" and "Ack numbers"). */
 
-import type { KeyContext } from '../../../src/counter/entries/keys.ts';
-import { currentOf } from '../../../src/counter/register/closed-time.ts';
-import { apply, type Command, compacted, needsTime } from '../../../src/counter/register/state.ts';
 import {
   type Ballot,
   compareBallots,
@@ -12,8 +9,11 @@ import {
   isTermBallot,
   type NodeId,
   voteId,
-} from '../../../src/paxos/ballot.ts';
-import { digest } from '../../../src/trace/events.ts';
+} from '../../../src/consensus/paxos/ballot.ts';
+import { currentOf } from '../../../src/consensus/register/closed-time.ts';
+import type { KeyContext } from '../../../src/counter/entries/keys.ts';
+import { apply, type Command, compacted, needsTime } from '../../../src/counter/state/state.ts';
+import { digest } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import { amountOf, ballotOf, nameOf, sentOf, type Voted, votedOf, votedOrNone } from '../names.ts';
 import { type Content, type CounterSpec, hasApplied, laneOf, type Site } from '../state.ts';

@@ -1,9 +1,9 @@
 /** Rules for deleting dead records (docs/internals/protocol.md, "Purging"). */
 
-import { finalFloor, NO_ENTRIES } from '../../../src/counter/entries/recent-entries.ts';
-import { isDead } from '../../../src/counter/register/state.ts';
-import { PURGE_DELAY_MS } from '../../../src/limits.ts';
-import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
+import { PURGE_DELAY_MS } from '../../../src/base/limits.ts';
+import { compareBallots, compareVotes } from '../../../src/consensus/paxos/ballot.ts';
+import { finalFloor, NO_ENTRIES } from '../../../src/consensus/register/recent-entries.ts';
+import { isDead } from '../../../src/counter/state/state.ts';
 import { nameOf, votedOf } from '../names.ts';
 import { demand } from '../violation.ts';
 import type { NodeRules, Rules } from './rule.ts';

@@ -1,8 +1,14 @@
 /** Rules for linearizable and local reads (docs/internals/protocol.md, "Linearizable reads" and "Local reads"). */
-import { compareVotes, higherBallot, higherVote, type NodeId, voteId } from '../../../src/paxos/ballot.ts';
-import { majority } from '../../../src/paxos/environment.ts';
-import { compareNumbers } from '../../../src/paxos/message.ts';
-import { numberText } from '../../../src/trace/events.ts';
+import {
+  compareVotes,
+  higherBallot,
+  higherVote,
+  type NodeId,
+  voteId,
+} from '../../../src/consensus/paxos/ballot.ts';
+import { majority } from '../../../src/consensus/paxos/environment.ts';
+import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
+import { numberText } from '../../../src/service/trace/events.ts';
 import { amountOf, ballotOrNone, nameOf, numberOf, type Voted, votedOrNone } from '../names.ts';
 import { type Content, type CounterSpec, hasApplied } from '../state.ts';
 import { demand } from '../violation.ts';

@@ -1,4 +1,4 @@
-import type { CounterEvent, NodeEvent } from '../../../src/trace/events.ts';
+import type { CounterEvent, NodeEvent } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import type { ClusterSpec, NodeSpec } from '../nodes.ts';
 import type { CounterSpec, Site } from '../state.ts';

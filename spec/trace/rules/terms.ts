@@ -6,9 +6,9 @@ import {
   isTermBallot,
   type NodeId,
   type VoteId,
-} from '../../../src/paxos/ballot.ts';
-import { isMajority } from '../../../src/paxos/environment.ts';
-import { ballotText } from '../../../src/trace/events.ts';
+} from '../../../src/consensus/paxos/ballot.ts';
+import { isMajority } from '../../../src/consensus/paxos/environment.ts';
+import { ballotText } from '../../../src/service/trace/events.ts';
 import { ballotOf, nameOf, type Voted, votedOf, votedOrNone } from '../names.ts';
 import type { ClusterSpec, NodeSpec, Term } from '../nodes.ts';
 import { demand } from '../violation.ts';

@@ -3,7 +3,7 @@
  * (docs/internals/protocol.md, "Accounts"). Times are Unix times in milliseconds.
  */
 
-import { MAX_LINES, REFUNDABLE_RUNS } from '../../limits.ts';
+import { MAX_LINES, REFUNDABLE_RUNS } from '../../base/limits.ts';
 import { type Change, changeOf } from '../entries/change.ts';
 import { held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
 import { unitIn } from '../limits/calendar.ts';

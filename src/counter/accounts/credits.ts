@@ -3,8 +3,8 @@
  * (docs/internals/protocol.md, "Credits"). A grant's ID is only in its entry. Times are Unix times in milliseconds.
  */
 
-import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';
-import { GRANT_RETENTION_MS, MAX_GRANTS, MAX_STORED_GRANTS, MAX_TIME_MS } from '../../limits.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
+import { GRANT_RETENTION_MS, MAX_GRANTS, MAX_STORED_GRANTS, MAX_TIME_MS } from '../../base/limits.ts';
 import { atLeastZero, between, decodePlan, decodeUsage, encodePlan, PAYERS, type Payer } from './ledger.ts';
 
 export interface Grant {

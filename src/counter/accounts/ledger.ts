@@ -2,8 +2,8 @@
  * What a period has besides its meter under a policy with history (docs/internals/protocol.md, "Accounts"). Limits say what may
  * happen next, and operators change them freely. Lines say what happened, and only usage changes them.
  */
-import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';
-import { MAX_LINES, MAX_PLAN_NAME_BYTES, UNLIMITED } from '../../limits.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
+import { MAX_LINES, MAX_PLAN_NAME_BYTES, UNLIMITED } from '../../base/limits.ts';
 
 /** An amount, by what paid for it. A refund of an earlier period's charge can make any part negative. */
 export interface Split {

@@ -1,6 +1,6 @@
 /** The parts of a plan, besides its limits, that the state machine needs. Only origins read the policy file, so operations carry it. */
-import type { ByteReader, ByteWriter } from '../../bytes.ts';
-import { MAX_HISTORY, MAX_PLAN_NAME_BYTES } from '../../limits.ts';
+import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { MAX_HISTORY, MAX_PLAN_NAME_BYTES } from '../../base/limits.ts';
 import { CALENDAR_UNITS, type CalendarUnit } from '../limits/calendar.ts';
 import { decodeSize, decodeUsage, encodeSize } from './ledger.ts';
 

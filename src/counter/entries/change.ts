@@ -1,7 +1,7 @@
 /** What a counter's activity says about a change: who made it, and what it was. activity.ts stores it. */
 
-import type { ByteReader, ByteWriter } from '../../bytes.ts';
-import { MAX_NOTE_BYTES } from '../../limits.ts';
+import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { MAX_NOTE_BYTES } from '../../base/limits.ts';
 
 /** Who asked for an operation, and why. Its origin adds this if a success belongs in the activity. Digests don't cover it. */
 export interface Author {

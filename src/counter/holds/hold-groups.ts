@@ -2,8 +2,8 @@
  * What a counter's value knows about its holds: only totals, grouped by expiry (docs/internals/protocol.md, "Holds"). Each hold's
  * details are in its entry. A hold is live exactly as long as the value contains its group.
  */
-import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';
-import { MAX_EXPIRING_GROUPS, MAX_STORED_METERS, MAX_TIME_MS, MIN_RETENTION_MS } from '../../limits.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
+import { MAX_EXPIRING_GROUPS, MAX_STORED_METERS, MAX_TIME_MS, MIN_RETENTION_MS } from '../../base/limits.ts';
 
 /** The groups of a counter. This leaves room for the groups of unfinished holds, of which there are normally at most two. */
 export const MAX_HOLD_GROUPS = MAX_EXPIRING_GROUPS + 8;

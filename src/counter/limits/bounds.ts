@@ -1,7 +1,7 @@
 /** Admission: whether an amount fits within a request's bounds and rate limits. Additions and holds share this rule. */
 
-import { type ByteReader, type ByteWriter, MalformedError } from '../../bytes.ts';
-import { MAX_LIMITS, MAX_METERS, MAX_RESTRICTED_METERS, MAX_THRESHOLDS } from '../../limits.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
+import { MAX_LIMITS, MAX_METERS, MAX_RESTRICTED_METERS, MAX_THRESHOLDS } from '../../base/limits.ts';
 import { admittedTo, booked, isAllowance, roomInAccount, withoutOverage } from '../accounts/account.ts';
 import { creditsLeft } from '../accounts/credits.ts';
 import { atLeastZero } from '../accounts/ledger.ts';

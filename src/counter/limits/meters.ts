@@ -2,8 +2,8 @@
  * Rate limits, and the meters that record their usage. A limit comes with each request, so it can change at any time. Its
  * meter is part of the counter's value. All times are Unix times in milliseconds.
  */
-import type { ByteReader, ByteWriter } from '../../bytes.ts';
-import { MalformedError } from '../../bytes.ts';
+import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
+import { MalformedError } from '../../base/bytes.ts';
 import {
   FINAL_AFTER_MS,
   MAX_CALENDAR_BYTES,
@@ -11,7 +11,7 @@ import {
   MAX_HOLD_OVERRUN_MS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
-} from '../../limits.ts';
+} from '../../base/limits.ts';
 import {
   atLeastZero,
   decodeLedger,

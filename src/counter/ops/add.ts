@@ -1,4 +1,4 @@
-import type { ByteReader, ByteWriter } from '../../bytes.ts';
+import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { type Kind, scriptEffect } from '../kind.ts';
 import {
   addWithin,

@@ -1,4 +1,4 @@
-import { MAX_ASSIGNMENT_BYTES } from '../../limits.ts';
+import { MAX_ASSIGNMENT_BYTES } from '../../base/limits.ts';
 import type { Authored, Change } from '../entries/change.ts';
 import type { Key } from '../entries/entry.ts';
 import type { Kind } from '../kind.ts';

@@ -1,4 +1,4 @@
-import { MAX_TIME_MS } from '../../limits.ts';
+import { MAX_TIME_MS } from '../../base/limits.ts';
 import { type Booking, booked, isAllowance } from '../accounts/account.ts';
 import type { Hold } from '../entries/entry.ts';
 import {

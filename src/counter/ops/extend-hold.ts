@@ -1,4 +1,4 @@
-import { MAX_HOLD_OVERRUN_MS, MAX_HOLD_TTL_MS } from '../../limits.ts';
+import { MAX_HOLD_OVERRUN_MS, MAX_HOLD_TTL_MS } from '../../base/limits.ts';
 import { expiryOf, groupFor, moved } from '../holds/hold-groups.ts';
 import { groupOf, noHold, reported, reservationOf } from '../holds/holds.ts';
 import type { EntryKind } from '../kind.ts';

@@ -1,5 +1,5 @@
-import { MalformedError } from '../../bytes.ts';
-import { GRANT_RETENTION_MS, MAX_KEY_BYTES, MAX_TIME_MS } from '../../limits.ts';
+import { MalformedError } from '../../base/bytes.ts';
+import { GRANT_RETENTION_MS, MAX_KEY_BYTES, MAX_TIME_MS } from '../../base/limits.ts';
 import { isAllowance } from '../accounts/account.ts';
 import { NO_EXPIRY, withGrant } from '../accounts/credits.ts';
 import { between } from '../accounts/ledger.ts';

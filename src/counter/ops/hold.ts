@@ -1,4 +1,4 @@
-import { MAX_HOLD_TTL_MS, MAX_KEY_BYTES } from '../../limits.ts';
+import { MAX_HOLD_TTL_MS, MAX_KEY_BYTES } from '../../base/limits.ts';
 import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entries/entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../holds/hold-groups.ts';
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds/holds.ts';

@@ -1,4 +1,4 @@
-import { MalformedError } from '../../bytes.ts';
+import { MalformedError } from '../../base/bytes.ts';
 import { held } from '../holds/hold-groups.ts';
 import type { Kind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';

@@ -1,4 +1,4 @@
-import { MAX_TIME_MS } from '../../limits.ts';
+import { MAX_TIME_MS } from '../../base/limits.ts';
 import { type Content, encodeContent, readContent } from '../entries/entry.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';

@@ -1,4 +1,4 @@
-import { MAX_ASSIGNMENT_BYTES } from '../../limits.ts';
+import { MAX_ASSIGNMENT_BYTES } from '../../base/limits.ts';
 import type { Kind } from '../kind.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import { rejected, succeeded } from '../result.ts';

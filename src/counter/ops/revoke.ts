@@ -1,4 +1,4 @@
-import { ACTIVITY_RETENTION_MS, MAX_KEY_BYTES, UNLIMITED } from '../../limits.ts';
+import { ACTIVITY_RETENTION_MS, MAX_KEY_BYTES, UNLIMITED } from '../../base/limits.ts';
 import { NO_EXPIRY, takenFrom, withRevocation } from '../accounts/credits.ts';
 import { between, decodeSize, encodeSize } from '../accounts/ledger.ts';
 import { type Authored, changeOf } from '../entries/change.ts';

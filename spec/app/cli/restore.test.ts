@@ -1,0 +1,163 @@
+import test, { type ExecutionContext } from 'ava';
+import { exportCounters } from '../../../src/app/cli/export.ts';
+import { importCounters } from '../../../src/app/cli/import.ts';
+import { latestOf, restoreCluster } from '../../../src/app/cli/restore.ts';
+import { DEFAULT_TARGETS } from '../../../src/app/cli/targets.ts';
+import { BackupParser } from '../../../src/service/backup/file.ts';
+import { cut, heal, type Machine, machines } from '../../consensus/membership/machines.ts';
+import { backupOf, fileWith } from './backups.ts';
+
+/** The commands run in this process, so the tests are serial and share the console. */
+let printed: string[] = [];
+console.log = console.error = (line: string) => void printed.push(line);
+
+const BACKUP = await backupOf([{ name: 'b', value: '7' }]);
+const backup: string = JSON.parse(BACKUP.trim().split('\n').at(-1) as string).sha256;
+const CLOSED = /^503 .*the cluster is being restored/;
+
+async function restore(files: readonly string[], nodes: readonly Machine[], node = DEFAULT_TARGETS) {
+  printed = [];
+  await restoreCluster(files, { members: nodes.map(({ address }) => address), node });
+  return printed.join('\n');
+}
+
+/** Three nodes as the command leaves them if it is interrupted right after it has created their cluster. */
+async function awaiting(t: ExecutionContext) {
+  const [a, b, c, d] = await machines(t, 0);
+  await a.configure([a, b, c], { backup });
+  for (const node of [a, b, c]) for (const path of ['/readyz', '/usage']) await node.says(path, CLOSED);
+  return { nodes: [a, b, c] as const, spare: d, file: await fileWith(t, BACKUP) };
+}
+
+async function assertClosed(t: ExecutionContext, node: Machine, expected = CLOSED): Promise<void> {
+  const reads = ['value', 'consistent_value', 'usage', 'holds', 'credits'].map(
+    (read) => `/counter/b/${read}`,
+  );
+  const reports = ['/counters', '/counters?sum&stale', '/usage', '/export', '/export?consistency=local'];
+  for (const path of [...reads, ...reports]) t.regex(await node.ask(path), expected, path);
+  for (const [path, body] of [
+    ['/counter/b', '1'],
+    ['/counter/b?max=9', '1'],
+    ['/counters?all', '{"counters":[{"name":"a","amount":1},{"name":"b","amount":1}]}'],
+    ['/import', '{"counters":[{"name":"b","value":"1"}]}'],
+  ] as const)
+    t.regex(await node.ask(path, body), expected, path);
+}
+
+test.serial('a cluster serves no client until its restore has finished, whatever restarts', async (t) => {
+  const { nodes, file } = await awaiting(t);
+  const [a, b, c] = nodes;
+  for (const node of nodes) await assertClosed(t, node);
+  for (const node of nodes) await node.stop();
+  // Without a majority, it would otherwise record increments.
+  await c.start();
+  await assertClosed(t, c, /^503/);
+  await Promise.all([a.start(), b.start()]);
+  await a.says('/readyz', CLOSED);
+  await assertClosed(t, a, /^503/);
+  await restore([file], nodes);
+  for (const node of nodes) t.is(await node.ask('/counter/b/consistent_value'), '200 7');
+  for (const node of nodes) await node.stop();
+  await c.start();
+  t.regex(await c.ask('/counter/b/value'), /^200/);
+});
+
+test.serial('a node that was away, and one that joins, open when the others have', async (t) => {
+  const { nodes, spare, file } = await awaiting(t);
+  const [a, , c] = nodes;
+  t.regex(await a.configure([...nodes, spare]), /^200/);
+  await assertClosed(t, spare, /^503/);
+  await c.stop();
+  await restore([file], nodes);
+  await c.start();
+  for (const node of [c, spare]) await node.says('/counter/b/consistent_value', /^200 7$/);
+});
+
+test.serial('a finished restore is not repeated, and no other cluster is restored into', async (t) => {
+  const [live, a, b] = await machines(t, 1);
+  const file = await fileWith(t, BACKUP);
+  await t.throwsAsync(restore([file], [live]), { message: /already belongs to a cluster/ });
+  t.regex(await live.configure([live], { backup }), /^409 .* already belongs to a cluster/);
+  t.is(await live.ask('/counter/a/consistent_value'), '200 5');
+
+  await restore([file], [a, b]);
+  await fetch(`http://${a.address}/counter/b`, { method: 'DELETE' });
+  t.regex(await restore([file], [a, b]), /already been restored/);
+  t.regex(await a.ask('/import', JSON.stringify({ backup, counters: [{ name: 'b', value: '7' }] })), /^409/);
+  t.is(await b.ask('/counter/b/consistent_value'), '200 0');
+  const other = await fileWith(t, await backupOf([{ name: 'c', value: '1' }]));
+  await t.throwsAsync(restore([other], [a, b]), { message: /created from another backup/ });
+  t.is(await importCounters(other, { node: [a.address] }), 0);
+});
+
+test.serial('a restore starts without a dead member, and names it', async (t) => {
+  const [a, b, c, d] = await machines(t, 0);
+  const file = await fileWith(t, BACKUP);
+  await a.stop();
+  t.regex(
+    await restore([file], [a, b, c]),
+    new RegExp(`is restored.*\nWarning: ${a.address} is unreachable`, 's'),
+  );
+  await a.start();
+  await a.says('/counter/b/consistent_value', /^200 7$/);
+  t.regex(await restore([file], [b, c, d]), /Warning: the members are .*, and not those in --members/);
+});
+
+test.serial('a restore cannot be finished with another backup', async (t) => {
+  const { nodes } = await awaiting(t);
+  const other = await fileWith(t, await backupOf([{ name: 'c', value: '1' }]));
+  await t.throwsAsync(restore([other], nodes), { message: /created from another backup/ });
+  t.regex(await nodes[0].ask('/import', JSON.stringify({ backup: 'f'.repeat(64), complete: true })), /^409/);
+  await assertClosed(t, nodes[0]);
+});
+
+test.serial('a node that was bootstrapped without the backup never serves the cluster', async (t) => {
+  const [a, b, c] = await machines(t, 0);
+  cut(c, a, b);
+  await a.configure([a, b, c], { backup });
+  await c.configure([a, b, c]);
+  heal(a, b, c);
+  await c.says('/readyz', /not created from the same backup/);
+  t.regex(await c.ask('/counter/b', '1'), /^503/);
+});
+
+test.serial('a backup beats a stale survivor that was exported later, in either order', async (t) => {
+  const [a, b, c, d, e] = await machines(t, 3);
+  await c.says('/counter/a/value', /^200 5$/);
+  cut(c, a, b);
+  await a.says('/readyz', /2 of 3/);
+  await a.ask('/counter/a?max=99', '20');
+  const [newer, survivor] = [await fileWith(t, ''), await fileWith(t, '')];
+  await exportCounters({ node: [a.address], output: newer });
+  await exportCounters({ node: [c.address], output: survivor, local: true });
+  t.regex(await restore([survivor, newer], [d]), /is not used, so the increments that only its node has/);
+  await restore([newer, survivor], [e]);
+  for (const node of [d, e]) t.is(await node.ask('/counter/a/consistent_value'), '200 25');
+
+  const later = await fileWith(t, '');
+  await exportCounters({ node: [d.address], output: later });
+  await t.throwsAsync(restore([newer, later], [d]), {
+    message: /are from different clusters. Name only the file/,
+  });
+});
+
+const fileAt = (path: string, position: string, more = {}) => ({
+  path,
+  summary: { ...new BackupParser().summary, cluster: ['x', 'y'], position, ...more },
+});
+
+test('at the same position, a local export wins, because it has pending writes too', (t) => {
+  const files = [
+    fileAt('backup', 'a1'),
+    fileAt('survivor', 'a1', { consistency: 'local', cluster: ['y', 'z'] }),
+  ];
+  for (const order of [files, files.toReversed()]) t.is(latestOf(order).path, 'survivor');
+});
+
+test('the operator must choose if a file is from 1.x, or the latest is from a damaged node', (t) => {
+  const [old, damaged] = [fileAt('old', '', { cluster: [] }), fileAt('damaged', 'a2', { damaged: 1 })];
+  t.throws(() => latestOf([old, fileAt('new', 'a1')]), { message: /old does not say which cluster/ });
+  t.throws(() => latestOf([damaged, fileAt('backup', 'a1')]), { message: /damaged is the latest, but/ });
+  t.is(latestOf([damaged, fileAt('backup', 'a3')]).path, 'backup');
+  for (const one of [old, damaged]) t.is(latestOf([one]), one);
+});

@@ -1,0 +1,56 @@
+/** The gate's acceptance test. A new rule needs a scenario that a user would meet, and a mutant that fails without the rule. */
+import test from 'ava';
+import { Gate } from '../../../src/base/overload/gate.ts';
+import { isFull } from '../../extent.ts';
+import { patchOnLoad } from '../../mutants/mutant.ts';
+import { SCENARIOS, type ScenarioName, violationsOf } from './scenarios.ts';
+
+for (const name of Object.keys(SCENARIOS) as ScenarioName[])
+  test.serial(`the gate copes with ${name}`, (t) => {
+    for (let seed = 1; seed <= (isFull ? 10 : 1); seed += 1)
+      t.deepEqual(violationsOf(name, Gate, seed), [], `seed ${seed}`);
+  });
+
+const MUTANTS: Record<string, readonly [ScenarioName, from: string, to: string]> = {
+  'there is no window': ['a slow node at 2x', 'isOpen && ', ''],
+  'the window ignores distance': ['distant nodes', ' + travelMs', ''],
+  'the window ignores spare CPU': ['a slow disk', 'spare, floor', 'floor'],
+  'the window ignores new connections': ['a gateway at 2x across regions', 'isAccepting ?', 'false ?'],
+  'the window is never small': ['a slow node at 2x', '? MIN_WINDOW.overloaded', '? MIN_WINDOW.usual'],
+  'the window starts small': ['a burst across regions', 'usual: MAX_PIPELINED', 'usual: 16'],
+  'parked requests fill the window': ['a queue at the turnstile', ' - this.#period.parked', ''],
+  'there is no ceiling': ['loaders at a small node', 'cost <= this.#options.ceiling', 'cost > 0'],
+  'one queue may reach the ceiling': ['slow scripts', 'return running >', 'return false && running >'],
+  'nothing waits': ['a burst', 'this.#waiting >= ceiling &&', 'true ||'],
+  'queues are unbounded': ['a burst at a small node', 'this.#waiting >= ceiling', 'false'],
+  'short queues reject too': ['a burst at a small node', ' && this.#exceedsShare(queue, ceiling)', ''],
+  'tokens share a queue': ['a noisy token', '#queueOf(holder, kind)', '#queueOf(this, kind)'],
+  'all kinds share a queue': ['loaders', '#queueOf(holder, kind)', "#queueOf(holder, 'bulk')"],
+  'each request takes one turn': ['loaders', '++queue.turns >= ticket.cost', 'true'],
+  'bulk work waits only a second': ['loaders', '>= REQUEST_TIMEOUT_MS', '>= WAIT_MS.max'],
+  'bulk work waits forever': ['too many loaders', '>= REQUEST_TIMEOUT_MS', '>= Infinity'],
+  'the wait is always short': ['a burst', '>= this.#waitMs', '>= WAIT_MS.min'],
+  'the wait is never short': ['a gateway at 2x', '>= this.#waitMs', '>= WAIT_MS.max'],
+  'callers leave unnoticed': ['a gateway at 2x', '? caller.isAbandoned', '? false'],
+  'a full wait is no loss': ['patient callers at 2x', 'if (isLost)', 'if (hasLeft(caller))'],
+  'short queues wait less too': ['loaders and callers that leave', 'this.#window / 2', '0'],
+  'short queues shorten the wait': [
+    'callers of another token that leave',
+    'queue, this.#waiting',
+    'queue, 0',
+  ],
+  'one loss is enough': ['one caller that leaves', 'this.#waitMs / 2', '0'],
+  'the wait falls to zero': ['ten callers that leave', 'Math.max(WAIT_MS.min,', 'Math.max(1,'],
+  'the wait never grows': ['ten callers that leave', ': grown', ': this.#waitMs'],
+  'the wait is never reset': ['a burst after an overload', '? WAIT_MS.max :', '? grown :'],
+  'stale connections are accepted': ['a gateway at 2x', 'drop(STALE_BACKLOG_MS)', 'drop(Infinity)'],
+};
+
+for (const [name, [scenario, from, to]] of Object.entries(MUTANTS))
+  test.serial(`the model fails if ${name}`, async (t) => {
+    // The query makes it a module of its own.
+    const file = `base/overload/gate.ts?${encodeURIComponent(name)}`;
+    patchOnLoad({ name, file, from, to });
+    const mutant = await import(`../../src/${file}`);
+    t.notDeepEqual(violationsOf(scenario, mutant.Gate, 1), []);
+  });

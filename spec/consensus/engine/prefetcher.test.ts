@@ -1,0 +1,141 @@
+import test from 'ava';
+import { MAX_PARKED_KEYS, PREFETCH_TIMEOUT_TICKS } from '../../../src/consensus/engine/prefetcher.ts';
+import { PageFaults } from '../../../src/consensus/store/page-faults.ts';
+import { int64Add } from '../../../src/counter/ops/add.ts';
+import { keyed } from '../../counter/batches.ts';
+import { commitPoints, names, write } from '../sync/steps.ts';
+import { TestCluster } from './test-cluster.ts';
+
+/** Makes a node's store cold. `faults` lists the keys that were read without a prefetch. */
+function evict(cluster: TestCluster, node: string) {
+  const { store, core } = cluster.testNode(node);
+  const [cached, faults, inFlight] = [new Set<string>(), [] as string[], [] as (() => void)[]];
+  store.readPages = ({ counters, entries }, done) =>
+    inFlight.push(() => {
+      for (const key of [...counters, ...entries]) cached.add(key);
+      done();
+    });
+  const watched =
+    <T>(read: (key: string) => T) =>
+    (key: string) => {
+      if (!cached.has(key)) faults.push(key);
+      return read(key);
+    };
+  store.load = watched(store.load.bind(store));
+  store.entry = watched(store.entry.bind(store));
+  const finish = () => {
+    while (inFlight.length > 0) inFlight.pop()?.();
+    cluster.quiet();
+  };
+  return { store, core, faults, inFlight, finish };
+}
+
+test('no node reads a counter or an entry before its pages are in memory', (t) => {
+  const cluster = TestCluster.led();
+  const disks = ['a', 'b', 'c'].map((node) => evict(cluster, node));
+  const { core } = cluster.testNode('b');
+  const operation = keyed(int64Add(1n), 'key');
+  core.prefetcher.request('x', [operation], () => core.apply('x', operation, () => {}));
+  for (let tick = 0; tick < 50; tick += 1) {
+    for (const { finish } of [...disks, ...disks]) finish();
+    cluster.tick(1);
+  }
+  t.deepEqual(cluster.values('x'), [1, 1, 1]);
+  t.deepEqual(
+    disks.flatMap(({ faults }) => faults),
+    [],
+  );
+});
+
+test('the requests for one counter keep their order, and other counters pass them', (t) => {
+  const { core, store, inFlight, finish } = evict(TestCluster.led(), 'a');
+  const order: string[] = [];
+  const request = (counter: string, label = counter) =>
+    core.prefetcher.request(counter, [], () => order.push(label));
+  request('x', 'first');
+  request('y');
+  store.isRecent = () => true;
+  request('x', 'second');
+  request('hot');
+  t.is(inFlight.length, 1);
+  finish();
+  t.deepEqual(order, ['hot', 'first', 'y', 'second']);
+});
+
+test('a write whose counter and key are in memory does not wait for the pages of others', (t) => {
+  const { core, store, finish } = evict(TestCluster.led(), 'a');
+  const [known, unknown] = [keyed(int64Add(1n), 'known'), keyed(int64Add(1n), 'unknown')];
+  store.isRecent = () => true;
+  store.isRecentEntry = (key) => key.endsWith(known.key.id);
+  const order: string[] = [];
+  core.prefetcher.request('x', [unknown], () => order.push('x'));
+  core.prefetcher.request('y', [known], () => order.push('y'));
+  t.deepEqual(order, ['y']);
+  finish();
+  t.deepEqual(order, ['y', 'x']);
+});
+
+test('a follower that waits for its disk needs no catch-up, and the cluster commits without it', (t) => {
+  const cluster = TestCluster.led();
+  const { core, finish } = evict(cluster, 'b');
+  const { catchUps } = core.stats;
+  write(cluster, 'a', ...names(3));
+  cluster.tick(2);
+  t.is(cluster.testNode('a').answers.length, 3);
+  cluster.tick(15);
+  for (let round = 0; round < 3; round += 1) {
+    finish();
+    cluster.settle();
+  }
+  t.is(new Set(commitPoints(cluster)).size, 1);
+  t.is(core.stats.catchUps, catchUps);
+});
+
+test('a hung disk delays a bounded number of requests for a bounded time', (t) => {
+  const cluster = TestCluster.led(['a']);
+  const { core, finish } = evict(cluster, 'a');
+  const outcomes: boolean[] = [];
+  for (const counter of names(MAX_PARKED_KEYS + 1))
+    core.prefetcher.request(counter, [], (isReady) => outcomes.push(isReady));
+  t.deepEqual(outcomes, [false]);
+  cluster.tick(PREFETCH_TIMEOUT_TICKS);
+  finish();
+  t.is(outcomes.length, MAX_PARKED_KEYS + 1);
+  t.false(outcomes.includes(true));
+});
+
+test('a few page faults do not make a store cold, however rarely it reads the data file', (t) => {
+  let [count, now] = [0, 0];
+  const faults = new PageFaults(
+    () => count,
+    () => now,
+  );
+  for (let read = 0; read < 1_000; read += 1) {
+    // One path from the root to a leaf, which the kernel has reclaimed because it was idle.
+    if (read % 50 === 0) count += 3;
+    now += 100;
+    faults.read();
+    if (faults.isCold) return t.fail(`cold after ${read} reads`);
+  }
+  t.pass();
+});
+
+test('a store is cold while its reads come with page faults, and for a while after that', (t) => {
+  let [count, now] = [1_000, 0];
+  const faults = new PageFaults(
+    () => count,
+    () => now,
+  );
+  const isColdAfter = (reads: number, faultsPerRead: number) => {
+    for (let left = reads; left > 0; left -= 1) {
+      count += faultsPerRead;
+      now += 1;
+      faults.read();
+    }
+    return faults.isCold;
+  };
+  t.deepEqual(
+    [isColdAfter(1_000, 0.01), isColdAfter(200, 1), isColdAfter(1_000, 0), isColdAfter(10_000, 0)],
+    [false, true, true, false],
+  );
+});

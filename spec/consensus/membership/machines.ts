@@ -1,0 +1,216 @@
+/**
+ * Complete nodes inside the test process, with real links and routes, in-memory stores, and connections that can be
+ * cut.
+ */
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo, Socket, TcpNetConnectOpts } from 'node:net';
+import type { ExecutionContext } from 'ava';
+import { createService, type Service } from '../../../src/app/node/service.ts';
+import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS, TICK_MS } from '../../../src/base/limits.ts';
+import { NO_CREDENTIALS } from '../../../src/base/security/credentials.ts';
+import { type OpenOptions, Security } from '../../../src/base/security/security.ts';
+import { Links } from '../../../src/consensus/transport/links.ts';
+import { createHandler } from '../../../src/protocols/http/app.ts';
+import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
+import { Authenticator } from '../../../src/service/auth/authenticator.ts';
+import type { Settings } from '../../../src/service/settings.ts';
+import { eventually } from '../../cluster/processes.ts';
+import { STOPPED_GAUGES } from '../cluster/clock.ts';
+import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
+
+/** The connections that one machine opens. */
+class Cables extends Security {
+  readonly cut = new Set<number>();
+  readonly #opened = new Map<Socket, number>();
+
+  /** Makes HTTP requests to peers go through `open` too. */
+  override get isEnabled(): boolean {
+    return true;
+  }
+
+  override async open(to: TcpNetConnectOpts, opening: OpenOptions): Promise<Socket> {
+    const socket = this.cut.has(to.port) ? null : await super.open(to, opening);
+    if (socket === null || this.cut.has(to.port)) {
+      socket?.destroy();
+      throw new Error('cut');
+    }
+    this.#opened.set(socket, to.port);
+    return socket;
+  }
+
+  pull(port: number): void {
+    this.cut.add(port);
+    for (const [socket, to] of this.#opened) if (to === port) socket.destroy();
+  }
+}
+
+/** Hosts one node, and keeps its port while the node is stopped. */
+export class Machine {
+  disk = new MemoryDisk(randomUUID());
+  access: Access = NO_TOKENS;
+  /** Sent with each request. */
+  headers: Record<string, string> = {};
+  log = '';
+  hasLeft = false;
+  service: Service | null = null;
+  /** Stops the node's ticks, so that nothing times out. */
+  freeze = () => {};
+  thaw = () => {};
+  readonly cables = new Cables(NO_CREDENTIALS);
+  readonly server = createServer().listen(0, '127.0.0.1');
+  #stop: (() => Promise<void>) | null = null;
+
+  constructor() {
+    this.server.on('connection', (socket) => {
+      if (this.#stop === null) socket.destroy();
+    });
+  }
+
+  get port(): number {
+    return (this.server.address() as AddressInfo).port;
+  }
+
+  get address(): string {
+    return `127.0.0.1:${this.port}`;
+  }
+
+  async start(): Promise<void> {
+    const { server, port, cables: security } = this;
+    const store = Object.assign(new MemoryStore(this.disk), {
+      rejection: null,
+      setRejection: async () => {},
+    });
+    const boot = randomUUID();
+    const log = (...line: unknown[]) => {
+      this.log += `${JSON.stringify(line)}\n`;
+    };
+    const service = createService({
+      settings: {
+        durability: 'disk',
+        minority: 'accept',
+        commitTimeout: 60_000,
+        readTimeout: 60_000,
+        keyRetention: MAX_RETENTION_MS,
+        maxKeys: DEFAULT_MAX_ENTRIES,
+      } as Settings,
+      store,
+      boot,
+      log,
+      trace: null,
+      failed: log,
+      left: () => {
+        this.hasLeft = true;
+      },
+      listening: () => ({ host: '127.0.0.1', port }),
+      createLinks: (listener) =>
+        new Links({
+          gauges: STOPPED_GAUGES,
+          log,
+          random: Math.random,
+          nonce: boot,
+          id: store.identity,
+          listener,
+          security,
+        }),
+    });
+    this.service = service;
+    const { addRoutes: peerRoutes, accept } = service.node.links;
+    const { serve } = createHandler({
+      service,
+      execute: service.execute,
+      authenticator: new Authenticator(this.access),
+      peerRoutes,
+      onError: log,
+    });
+    await service.node.resume();
+    server.on('request', serve).on('upgrade', accept);
+    // Tick faster than real time, because some tests wait for handshakes that are five seconds apart.
+    this.thaw = () => {
+      const clock = setInterval(() => service.tick(), TICK_MS / 3);
+      this.freeze = () => clearInterval(clock);
+    };
+    this.thaw();
+    this.#stop = async () => {
+      this.#stop = null;
+      server.off('request', serve).off('upgrade', accept).closeAllConnections();
+      this.freeze();
+      await service.node.stop();
+    };
+    await service.node.bootstrap.locate();
+  }
+
+  async stop(): Promise<void> {
+    await this.#stop?.();
+  }
+
+  /** Restarts the node, by default on an empty disk. */
+  async startOn(disk = new MemoryDisk(randomUUID())): Promise<void> {
+    await this.stop();
+    this.disk = disk;
+    await this.start();
+  }
+
+  copyOfDisk(): MemoryDisk {
+    const { identity, counters, allPending } = this.disk;
+    const maps = { counters: new Map(counters), allPending: new Map(allPending) };
+    return Object.assign(new MemoryDisk(identity), this.disk, maps);
+  }
+
+  /** Returns the status and the body as one string. */
+  async ask(path: string, body?: string): Promise<string> {
+    const headers = { ...this.headers, connection: 'close' };
+    const request = body === undefined ? { headers } : { headers, method: 'POST', body };
+    const response = await fetch(`http://${this.address}${path}`, request);
+    return `${response.status} ${await response.text()}`;
+  }
+
+  configure(nodes: readonly (Machine | string)[], more: object = {}): Promise<string> {
+    const actors = nodes.map((node) => (typeof node === 'string' ? node : node.address));
+    return this.ask('/config', JSON.stringify({ actors, ...more }));
+  }
+
+  async says(path: string, wanted: RegExp): Promise<void> {
+    await eventually(`${path} matches ${wanted}`, async () => wanted.test(await this.ask(path)) || null);
+  }
+
+  async leaves(): Promise<void> {
+    await eventually('the node leaves', async () => this.hasLeft || null);
+    await this.stop();
+  }
+}
+
+type Five = [Machine, Machine, Machine, Machine, Machine];
+
+/** Starts five nodes. The first `size` of them form a cluster in which the counter `a` is 5. */
+export async function machines(
+  t: ExecutionContext,
+  size: number,
+  more: Partial<Machine> = {},
+): Promise<Five> {
+  const all = Array.from({ length: 5 }, () => Object.assign(new Machine(), more)) as Five;
+  t.teardown(async () => {
+    if (!t.passed) for (const { address, log } of all) t.log(`${address}\n${log}`);
+    for (const machine of all) await machine.stop();
+    for (const { server } of all) server.close();
+  });
+  await Promise.all(all.map(({ server }) => once(server, 'listening')));
+  for (const machine of all) await machine.start();
+  const nodes = all.slice(0, size);
+  for (const node of nodes) await node.configure(nodes);
+  for (const node of nodes) await node.says('/readyz', new RegExp(`${size} of ${size}`));
+  await nodes[0]?.ask('/counter/a', '5');
+  return all;
+}
+
+export function cut(one: Machine, ...others: Machine[]): void {
+  for (const other of others) {
+    one.cables.pull(other.port);
+    other.cables.pull(one.port);
+  }
+}
+
+export function heal(...all: Machine[]): void {
+  for (const { cables } of all) cables.cut.clear();
+}

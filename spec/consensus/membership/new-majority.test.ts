@@ -1,0 +1,104 @@
+/** A change can leave every old node without a majority until the new ones have connected. That is not an outage. */
+import { once } from 'node:events';
+import test from 'ava';
+import { NEW_VOTERS_TICKS } from '../../../src/consensus/cluster/environment.ts';
+import { eventually } from '../../cluster/processes.ts';
+import { cut, heal, type Machine, machines } from './machines.ts';
+
+/** Returns once `node` has entered the next epoch. It is frozen, so it has not invited the new members. */
+async function begin(node: Machine, members: readonly Machine[]): Promise<void> {
+  node.freeze();
+  node.configure(members, { epoch: 1 }).catch(() => {});
+  await eventually('epoch 2', async () => node.service?.node.membership?.configuration.epoch === 2 || null);
+}
+
+const add = (node: Machine) => node.ask('/counter/a', '1');
+const addWithin = (node: Machine) => node.ask('/counter/b?max=9', '1');
+const WRITES = [
+  add,
+  addWithin,
+  (node: Machine) => node.ask('/counter/c?limit=9/month', '1'),
+  (node: Machine) => node.ask('/gateway/d'),
+];
+const GATEWAY = { headers: { 'quorate-limit': 'limit=9/1h' } };
+
+for (const [title, size, listed] of [
+  ['one node becomes two', 1, [0, 1]],
+  ['one node becomes three', 1, [0, 1, 2]],
+  ['two of three nodes are replaced', 3, [0, 3, 4]],
+] as const)
+  test.serial(`writes wait for the new nodes when ${title}`, async (t) => {
+    const all = await machines(t, size, GATEWAY);
+    const [a] = all;
+    for (const node of all.slice(1, size)) cut(node, ...all.slice(size));
+    await begin(
+      a,
+      listed.map((at) => all[at]),
+    );
+    t.regex(await a.ask('/readyz'), /^200 ready, 1 of .* change is in progress/);
+    t.regex(await a.ask('/counters'), /^200/);
+    let ended = 0;
+    const responses = WRITES.map((write) => write(a).finally(() => ended++));
+    const waiting = () => a.service?.node.core?.counters.inFlight.length ?? 0;
+    await eventually('the writes have arrived', async () => ended + waiting() >= WRITES.length || null);
+    heal(...all);
+    a.thaw();
+    t.deepEqual(
+      (await Promise.all(responses)).map((response) => response.slice(0, 3)),
+      WRITES.map(() => '200'),
+    );
+    const values = [...'abcd'].map((name) => a.ask(`/counter/${name}/consistent_value`));
+    t.deepEqual(await Promise.all(values), ['200 6', '200 1', '200 1', '200 1']);
+  });
+
+test.serial(
+  'if the new nodes never connect, the wait ends, also for writes with a long timeout',
+  async (t) => {
+    const [a, b, c] = await machines(t, 1);
+    await begin(a, [a, b, c]);
+    cut(a, b, c);
+    const [plain, bounded] = [add(a), addWithin(a)];
+    await eventually('both wait', async () => a.service?.node.core?.counters.inFlight.length === 2 || null);
+    for (let tick = 0; tick < NEW_VOTERS_TICKS; tick += 1) a.service?.tick();
+    t.is(await plain, '202 recorded');
+    t.regex(await bounded, /^503 cannot reach a majority/);
+    t.regex(await a.ask('/readyz'), /^503 no majority/);
+  },
+);
+
+test.serial('a node that loses the new majority again does not wait for it', async (t) => {
+  const [a, b] = await machines(t, 1);
+  await begin(a, [a, b]);
+  await eventually('the link is up', async () => {
+    a.service?.node.links.tick();
+    return a.service?.node.core?.hasMajority || null;
+  });
+  cut(a, b);
+  await a.says('/readyz', /^503 no majority/);
+  t.regex(await addWithin(a), /^503 cannot reach a majority/);
+});
+
+test.serial('reports and imports wait for the new nodes to confirm the time', async (t) => {
+  const [a, b] = await machines(t, 1);
+  await a.ask('/counter/t?limit=9/1h', '1');
+  const record = (await a.ask('/export')).split('\n').find((line) => line.includes('"t"'));
+  await begin(a, [a, b]);
+  const responses = [];
+  for (const [path, body] of [['/usage'], ['/import', `{"counters":[${record}]}`]] as const) {
+    responses.push(a.ask(path, body));
+    await once(a.server, 'request');
+  }
+  await a.ask('/livez');
+  a.thaw();
+  for (const response of await Promise.all(responses)) t.regex(response, /^200/);
+});
+
+test.serial('a joining node does not fail open before it has reached a majority', async (t) => {
+  const all = await machines(t, 1, { headers: { 'quorate-limit': 'limit=9/1h&unavailable=allow' } });
+  const [a, b, ...others] = all;
+  await begin(a, all);
+  for (const node of [a, b]) cut(node, ...others);
+  a.thaw();
+  await b.says('/readyz', /2 of 5/);
+  t.regex(await b.ask('/gateway/a'), /^503/);
+});

@@ -1,0 +1,120 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { setImmediate as turn } from 'node:timers/promises';
+import test from 'ava';
+import { Reconfiguration } from '../../../src/consensus/membership/reconfiguration.ts';
+import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
+import { configResponse } from '../../../src/protocols/http/routes/config.ts';
+import type { ConfigResult } from '../../../src/service/api/service.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+import { cut, machines } from './machines.ts';
+
+const UNCONFIGURED = {
+  address: null,
+  obstacle: null,
+  isOldCopy: false,
+  epoch: 0,
+  supportedVersion: LATEST_VERSION,
+};
+
+/** Changes the membership to `addresses`, with `a` as the coordinator. `act` runs once the change is chosen. */
+async function change(
+  cluster: TestCluster,
+  addresses: readonly string[],
+  act: () => void,
+  greet = async () => {},
+): Promise<ConfigResult> {
+  const { core } = cluster.testNode('a');
+  const reconfiguration = new Reconfiguration({
+    links: {
+      identify: async (asked) => new Map(asked.map((address) => [address, address])),
+      helloResults: new Map(),
+      mesh: { nearestFirst: () => 0, isSlow: () => false, farthest: 0 },
+      requestPeer: async () => ({ status: 200, hello: undefined, body: JSON.stringify(UNCONFIGURED) }),
+    },
+    greet,
+    core: () => core,
+  });
+  let outcome: ConfigResult | null = null;
+  const asked = reconfiguration
+    .change({ addresses, forget: [], epoch: core.members.membership.configuration.epoch })
+    .then((received) => {
+      outcome = received;
+    });
+  for (let isDecided = false; outcome === null; ) {
+    cluster.tick(1);
+    if (!isDecided && core.members.membership.configuration.epoch > 1) {
+      isDecided = true;
+      act();
+    }
+    await turn();
+  }
+  await asked;
+  return outcome;
+}
+
+test('a change does not wait for a node that goes down during the transfer', async (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c', 'd']);
+  cluster.connectAll();
+  const outcome = await change(cluster, ['a', 'b', 'c'], () => {
+    for (const node of ['a', 'b', 'd']) cluster.disconnect(node, 'c');
+  });
+  t.is(outcome.type, 'configured');
+});
+
+test('a change is rejected for good if another one is chosen while it probes the nodes', async (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c', 'd']);
+  cluster.connectAll();
+  const { core } = cluster.testNode('b');
+  const overtake = async () => {
+    core.propose({ voters: ['a', 'b', 'c'].map((id) => ({ address: id, id })), drained: [] });
+    cluster.tick(200);
+  };
+  t.is((await change(cluster, ['a', 'b'], () => {}, overtake)).type, 'conflict');
+  cluster.tick(200);
+  t.is(core.members.membership.configuration.epoch, 2);
+});
+
+test("a change during the previous one's state transfer is rejected with the progress and Retry-After", async (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c', 'd']);
+  cluster.connectAll();
+  const { core } = cluster.testNode('a');
+  core.propose({ voters: [{ address: 'a', id: 'a' }], drained: [] });
+  cluster.tick(200);
+  Object.defineProperty(core.members, 'isCaughtUp', { value: false });
+  core.members.carriedOver = () => 0.5;
+  const { status, headers, text } = configResponse([], await change(cluster, ['a', 'e'], () => {}));
+  t.like({ status, headers }, { status: 409, headers: { 'Retry-After': '1' } });
+  t.regex(text, /a 50%/);
+});
+
+test('a node that has missed a change does not confirm the outdated node list', async (t) => {
+  const [a, b, c, d] = await machines(t, 3);
+  cut(c, a, b, d);
+  t.regex(await a.configure([a, b, c, d]), /^200/);
+  // The node's HTTP requests get through before its links are back up.
+  for (const { server } of [a, b, d])
+    server.removeAllListeners('upgrade').on('upgrade', (_, socket) => socket.destroy());
+  c.cables.cut.clear();
+  t.regex(await c.configure([a, b, c]), /^409 this node has missed a membership change/);
+});
+
+test('a node of 1.x can be in no cluster with this release, whichever side is asked', async (t) => {
+  // As an unconfigured node of 1.2 responds.
+  const old = createServer(({ url }, response) => {
+    if (url === '/peer/query') response.end(JSON.stringify({ ...UNCONFIGURED, supportedVersion: 2 }));
+    else response.writeHead(url === '/peer/hello' ? 503 : 200).end('old');
+  });
+  await once(old.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => old.close());
+  const address = `127.0.0.1:${(old.address() as AddressInfo).port}`;
+  const [member, fresh] = await machines(t, 1);
+  for (const node of [member, fresh])
+    t.regex(
+      await node.configure([node, address]),
+      /^409 .* runs Quorate 1\.x.*`quorate export`.*nothing was changed/,
+    );
+  t.regex(await fresh.ask('/peer/query', '{"type":"joinStatus","reservedBy":null}'), /^400 /);
+  t.regex(await fresh.ask('/peer/configuration', '{}'), /^404 /);
+});

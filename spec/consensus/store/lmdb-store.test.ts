@@ -1,0 +1,385 @@
+import { deepStrictEqual } from 'node:assert';
+import { EventEmitter, once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { readFile, rm, stat } from 'node:fs/promises';
+import { mock } from 'node:test';
+import test from 'ava';
+import fc from 'fast-check';
+import { EMPTY_REGISTER } from '../../../src/consensus/paxos/message.ts';
+import { NAMES_PER_GENERATION } from '../../../src/consensus/store/contents.ts';
+import { GROWTH, JOURNAL_BYTES } from '../../../src/consensus/store/journal.ts';
+import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
+import { type CounterRegister, entryKey, type Store } from '../../../src/consensus/store/store.ts';
+import { Writer } from '../../../src/consensus/store/writer.ts';
+import { isFull, slowTest } from '../../extent.ts';
+import { storeContract } from './contract.ts';
+import { MemoryDisk, MemoryStore } from './memory-store.ts';
+import {
+  allAbove,
+  allDue,
+  allDueEntries,
+  allEntriesAbove,
+  BALLOT,
+  chosen,
+  counterWrite,
+  deletion,
+  entryWrite,
+  expiring,
+  idOf,
+  pending,
+  persist,
+  row,
+  sharedAt,
+  vote,
+  voted,
+  writeOf,
+} from './samples.ts';
+import { createDirectory, temporaryDirectory } from './temporary.ts';
+
+/** With a one-byte journal, every write starts a new generation. */
+const journals = [
+  { durability: 'disk', journalBytes: JOURNAL_BYTES },
+  { durability: 'process', journalBytes: JOURNAL_BYTES },
+  { durability: 'process', journalBytes: 1 },
+] as const;
+
+for (const { durability, journalBytes } of journals) {
+  storeContract(`lmdb, durability ${durability}, ${journalBytes}-byte journal`, async () => {
+    const directory = await createDirectory();
+    return {
+      open: () => openLmdbStore({ directory, durability, journalBytes }),
+      remove: () => rm(directory, { recursive: true, force: true }),
+    };
+  });
+}
+
+const NAMES = ['\u{ff5e}', '\u{1f600}', ...Array.from({ length: 22 }, (_, at) => `c${at}`)];
+const T = 1_800_000_000_000;
+
+const name = fc.constantFrom(...NAMES);
+const change = fc.record({
+  counter: name,
+  kind: fc.constantFrom('promise', 'vote', 'chosen', 'expiring', 'expiring', 'deletion'),
+  /** How far the slot is behind the latest one, or the due time after T. */
+  offset: fc.nat(9),
+  knowsReplaced: fc.boolean(),
+  node: fc.constantFrom('10.0.0.1', '10.0.0.2', '10.0.0.2:7778'),
+});
+const step = fc.record({
+  loads: fc.array(name),
+  changes: fc.uniqueArray(change, { selector: (each) => each.counter }),
+  allPending: fc.uniqueArray(
+    fc.record({ counter: name, pending: fc.option(fc.nat().map(pending)) }, { noNullPrototype: true }),
+    {
+      selector: (each) => each.counter,
+      maxLength: 2,
+    },
+  ),
+  entries: fc.uniqueArray(change, { selector: (each) => each.counter, maxLength: 6 }),
+  hasShared: fc.boolean(),
+  reopens: fc.nat(7).map((one) => one === 1),
+  /** The arguments of the reads that follow the write. */
+  reads: fc.record({
+    after: name,
+    limit: fc.constantFrom(1, 2, 5, 100),
+    behind: fc.nat(40),
+    time: fc.nat(9),
+  }),
+});
+type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
+
+function registerOf(
+  { kind, offset, node }: Step['changes'][number],
+  before: CounterRegister,
+  slot: number,
+): CounterRegister {
+  if (kind === 'promise') return { ...before, promise: { ...BALLOT, round: 1, node } };
+  // An ID determines the state, so these votes take the odd slots.
+  if (kind === 'vote') return { ...before, vote: vote(slot - 2 * offset - 1) };
+  if (kind === 'chosen') return { ...before, chosen: vote(slot - 2 * offset - 1) };
+  return kind === 'expiring' ? expiring(slot, T + offset) : EMPTY_REGISTER;
+}
+
+function readsOf(store: Store, { after, limit, behind, time }: Step['reads'], slot: number) {
+  return {
+    totals: [store.size(), store.position(), store.hasCounters(), store.shared()],
+    registers: store.registers(null, 100),
+    names: store.names(after, limit),
+    allPending: store.allPending(after, limit).map((counter) => store.load(counter)),
+    above: allAbove(store, idOf(slot - behind), limit),
+    // Enough calls for a whole cycle, with its stale entries.
+    due: allDue(store, T + time, limit, 2 + Math.ceil((6 * NAMES.length) / limit)),
+    entries: [store.entryCount(), store.highestStamp(), allEntriesAbove(store, idOf(slot - behind), limit)],
+    dueEntries: allDueEntries(store, T + time, limit, 2 + Math.ceil((6 * NAMES.length) / limit)),
+  };
+}
+
+test('LmdbStore matches MemoryStore after any sequence of writes, checkpoints and restarts', async (t) => {
+  const allSteps = fc.array(step, { minLength: 10, maxLength: 40, size: 'max' });
+  await fc.assert(
+    fc.asyncProperty(
+      allSteps,
+      fc.constantFrom(1, 1_000, 4_000, JOURNAL_BYTES),
+      async (steps, journalBytes) => {
+        const directory = await createDirectory();
+        const memory = new MemoryStore(new MemoryDisk('a store'));
+        const open = () => openLmdbStore({ directory, durability: 'process', journalBytes });
+        let lmdb = await open();
+        try {
+          for (const [
+            at,
+            { loads, changes, allPending, entries, hasShared, reopens, reads },
+          ] of steps.entries()) {
+            const slot = 50 + 4 * at;
+            const counters = changes.map((one) => {
+              const replaces = memory.load(one.counter)?.register ?? EMPTY_REGISTER;
+              const written = counterWrite(one.counter, registerOf(one, replaces, slot));
+              return one.knowsReplaced ? { ...written, replaces } : written;
+            });
+            for (const counter of loads) deepStrictEqual(lmdb.load(counter), memory.load(counter));
+            const write = {
+              counters,
+              allPending,
+              entries: entries.map(({ counter, kind, offset }) =>
+                entryWrite(memory, row(counter, 'k', slot - offset, T + offset), kind === 'deletion'),
+              ),
+              shared: hasShared ? sharedAt(slot) : null,
+              membership: null,
+            };
+            await Promise.all([persist(memory, write), persist(lmdb, write)]);
+            if (reopens) {
+              await lmdb.close();
+              lmdb = await open();
+            }
+            deepStrictEqual(readsOf(lmdb, reads, slot), readsOf(memory, reads, slot));
+          }
+        } finally {
+          await lmdb.close();
+          await rm(directory, { recursive: true, force: true });
+        }
+      },
+    ),
+    // Shrinking would take minutes.
+    { numRuns: isFull ? 300 : 12, endOnFailure: true, includeErrorInReport: true },
+  );
+  t.pass();
+});
+
+test('above needs no scan for a recent ID, even right after a checkpoint or a restart', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const open = () => openLmdbStore({ directory, durability: 'process', journalBytes: 1 });
+  const store = await open();
+  await persist(store, writeOf(...NAMES.map((counter) => counterWrite(counter, chosen(1)))));
+  const recent = [counterWrite('z', chosen(3))];
+  await persist(store, writeOf(counterWrite('y', chosen(2))));
+  await persist(store, writeOf(...recent));
+  // A scan would end its first page after two of the old names.
+  t.deepEqual(store.above(idOf(2), null, 2), { registers: recent, until: null });
+  await store.close();
+  const again = await open();
+  t.deepEqual(again.above(idOf(2), null, 2), { registers: recent, until: null });
+  t.deepEqual(again.above(idOf(1), null, 2), { registers: [], until: 'c1' });
+  await again.close();
+});
+
+test('purging counters that never reached LMDB starts no checkpoint', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const store = await openLmdbStore({ directory, durability: 'process' });
+  const names = Array.from({ length: 2_000 }, (_, at) => `c${at}`);
+  await persist(store, writeOf(...names.map((counter) => counterWrite(counter, chosen(1)))));
+  await persist(store, writeOf(...names.map(deletion)));
+  await store.close();
+  t.is((await readFile(`${directory}/journal-1`)).readUInt32BE(8), 0, 'generation 2 has not started');
+});
+
+test.serial(
+  'a checkpoint that falls behind delays many writes a little, and none for most of its length',
+  async (t) => {
+    const { commit } = Writer.prototype;
+    let [transactions, longestWait, length] = [0, 0, 0];
+    const counted = mock.method(
+      Writer.prototype,
+      'commit',
+      function (this: Writer, ...args: Parameters<typeof commit>) {
+        transactions += 1;
+        return commit.apply(this, args);
+      },
+    );
+    const slowed = mock.getter(Writer.prototype, 'rowsPerCopy', () => 1);
+    for (const each of [counted, slowed]) t.teardown(() => each.mock.restore());
+    const store = await openLmdbStore({
+      directory: await temporaryDirectory(t),
+      durability: 'process',
+      journalBytes: 131_072,
+      checkpointed: () => {
+        length ||= transactions;
+      },
+    });
+    for (let write = 0; length === 0; write += 1) {
+      const before = transactions;
+      await persist(
+        store,
+        writeOf(...Array.from({ length: 10 }, (_, at) => counterWrite(`c${write}-${at}`, chosen(1)))),
+      );
+      longestWait = Math.max(longestWait, transactions - before);
+    }
+    await store.close();
+    t.true(longestWait < length / 2, `a write waited for ${longestWait} of ${length} transactions`);
+  },
+);
+
+slowTest('a generation ends after a number of names, although the journal is not full', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 4 * JOURNAL_BYTES });
+  // These take less than half of a journal file, and don't count as tombstones of registers.
+  const allPending = Array.from({ length: NAMES_PER_GENERATION }, (_, at) => ({
+    counter: `c${at}`,
+    pending: null,
+  }));
+  await persist(store, { ...writeOf(), allPending });
+  await store.close();
+  t.is((await readFile(`${directory}/journal-1`)).readUInt32BE(8), 2, 'generation 2 has started');
+});
+
+for (const [load, elapsedMs, generation] of [
+  ['a light load ends a generation early', 60_000, 2],
+  ['a heavy load keeps a generation going', 1_000, 0],
+] as const)
+  test.serial(`once its rows take several megabytes, ${load}`, async (t) => {
+    const directory = await temporaryDirectory(t);
+    let now = performance.now();
+    const clock = mock.method(performance, 'now', () => now);
+    t.teardown(() => clock.mock.restore());
+    const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 8 * JOURNAL_BYTES });
+    const allPending = Array.from({ length: 13_000 }, (_, at) => ({
+      counter: `${at}`.padEnd(500, '.'),
+      pending: null,
+    }));
+    now += elapsedMs;
+    await persist(store, { ...writeOf(), allPending });
+    await store.close();
+    t.is((await readFile(`${directory}/journal-1`)).readUInt32BE(8), generation);
+  });
+
+const MAPS = '/proc/self/maps';
+
+(existsSync(MAPS) ? test : test.skip)('the data file is mapped only once, even as it grows', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 1 });
+  t.teardown(() => store.close());
+  const maps = async () => {
+    const lines = (await readFile(MAPS, 'utf8')).split('\n');
+    return lines.filter((line) => line.includes(directory) && line.endsWith('.mdb')).length;
+  };
+  t.is(await maps(), 1);
+  for (const slot of [1, 2, 3, 4])
+    await persist(store, writeOf(counterWrite('large', chosen(slot, 10n ** 800_000n))));
+  t.true((await stat(`${directory}/quorate.mdb`)).size > 600_000);
+  t.is(await maps(), 1);
+});
+
+test('a restart replays only the end of a checkpointed generation, and still finds every vote', async (t) => {
+  const small = {
+    directory: await temporaryDirectory(t),
+    durability: 'process',
+    journalBytes: 6_000_000,
+  } as const;
+  const large = (slot: number) => writeOf(counterWrite(`c${slot}`, chosen(slot, 1n << 4_000_000n)));
+  const store = await openLmdbStore(small);
+  for (let slot = 1; slot <= 20; slot += 1) await persist(store, large(slot));
+  await store.close();
+  const reopened = await openLmdbStore(small);
+  t.teardown(() => reopened.close());
+  for (let slot = 1; slot <= 20; slot += 3) {
+    const { registers } = reopened.above(chosen(slot, 0n).chosen, null, 100);
+    t.is(registers.length, 20 - slot, `above slot ${slot}`);
+  }
+});
+
+test('the journal has each state of a voter once', async (t) => {
+  let bytes = 0;
+  const wrote = (_: number, more: number) => {
+    bytes += more;
+  };
+  const options = { directory: await temporaryDirectory(t), durability: 'process', wrote } as const;
+  const store = await openLmdbStore(options);
+  const STATE_BYTES = 10_000;
+  const register = (slot: number, known: number) => voted(slot, known, BigInt(4 * STATE_BYTES));
+  await persist(store, writeOf(counterWrite('a', register(1, 1))));
+  for (let slot = 2; slot <= 10; slot += 1)
+    for (const known of [slot - 1, slot])
+      await persist(store, writeOf(counterWrite('a', register(slot, known))));
+  await store.close();
+  t.is(Math.round(bytes / STATE_BYTES), 10);
+  const reopened = await openLmdbStore(options);
+  t.teardown(() => reopened.close());
+  t.deepEqual(reopened.load('a')?.register, register(10, 10));
+});
+
+test('a restart finds a register whose state is before the replayed end of a checkpointed generation', async (t) => {
+  const checkpoint = Promise.withResolvers<void>();
+  const options = {
+    directory: await temporaryDirectory(t),
+    durability: 'process',
+    journalBytes: 6_000_000 * GROWTH,
+    checkpointed: () => checkpoint.resolve(),
+  } as const;
+  const store = await openLmdbStore(options);
+  const large = (slot: number) => writeOf(counterWrite(`c${slot}`, chosen(slot, 1n << 2_000_000n)));
+  await persist(store, writeOf(counterWrite('a', voted(1, 1))));
+  for (let slot = 2; slot <= 13; slot += 1)
+    await persist(store, slot === 11 ? writeOf(counterWrite('a', voted(slot, 1))) : large(slot));
+  await persist(store, large(14));
+  await checkpoint.promise;
+  await store.close();
+  const reopened = await openLmdbStore(options);
+  t.teardown(() => reopened.close());
+  t.deepEqual(reopened.load('a')?.register, voted(11, 1));
+  t.deepEqual(
+    reopened.above(idOf(10), null, 100).registers.map(({ counter }) => counter),
+    ['a', 'c12', 'c13', 'c14'],
+  );
+});
+
+test.serial('both generations end once a burst has been purged and the store is quiet', async (t) => {
+  mock.timers.enable({ apis: ['setInterval'] });
+  t.teardown(() => mock.timers.reset());
+  const events = new EventEmitter();
+  const store = await openLmdbStore({
+    directory: await temporaryDirectory(t),
+    durability: 'process',
+    journalBytes: JOURNAL_BYTES / 4,
+    checkpointed: () => events.emit('checkpoint'),
+  });
+  const names = Array.from({ length: 17_000 }, (_, at) => `c${at}`);
+  await persist(store, writeOf(counterWrite('kept', chosen(1)), ...names.map(deletion)));
+  mock.timers.tick(10_000);
+  for (const _ of [1, 2]) await once(events, 'checkpoint');
+  t.deepEqual(store.names(null, 9), ['kept']);
+  await store.close();
+});
+
+test('a prefetch ends whether or not its keys exist, and even if the store is closed', async (t) => {
+  const checkpoint = Promise.withResolvers<void>();
+  const store = await openLmdbStore({
+    directory: await temporaryDirectory(t),
+    durability: 'process',
+    journalBytes: 4_096,
+    checkpointed: () => checkpoint.resolve(),
+  });
+  for (let slot = 1; slot <= 300; slot += 1)
+    await persist(store, {
+      ...writeOf(counterWrite(`c${slot}`, chosen(slot))),
+      entries: [entryWrite(store, row(`c${slot}`, 'key', slot, 1))],
+    });
+  await checkpoint.promise;
+  t.deepEqual([store.isRecent('c1'), store.isRecent('c300')], [false, true]);
+  const hasRecentKey = (counter: string) => store.isRecentEntry(entryKey(row(counter, 'key', 1, 1)));
+  t.deepEqual([hasRecentKey('c1'), hasRecentKey('c300')], [false, true]);
+  const counters = ['c1', ...Array.from({ length: 100 }, (_, at) => `${'é'.repeat(250)}${at}`)];
+  const prefetch = () => new Promise<void>((done) => store.prefetch({ counters, entries: ['none'] }, done));
+  await prefetch();
+  t.is(store.load('c1')?.register.chosen?.state.total, 1n);
+  await Promise.all([prefetch(), store.close()]);
+  await prefetch();
+});

@@ -1,0 +1,25 @@
+/** Writes increasing numbers to three counters at once, replaces a fourth with a new one, and prints each number once it is acknowledged. */
+import { writeSync } from 'node:fs';
+import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
+import type { Durability } from '../../../../src/consensus/store/store.ts';
+import { chosen, counterWrite, deletion, pending, persist, sharedAt } from '../samples.ts';
+
+const [directory = '', durability = 'disk', journalBytes = '', last = 'Infinity'] = process.argv.slice(2);
+const store = await openLmdbStore({
+  directory,
+  durability: durability as Durability,
+  journalBytes: Number(journalBytes),
+});
+
+for (let number = (store.load('a')?.register.vote?.slot ?? 0) + 1; number <= Number(last); number += 1) {
+  const counters = ['a', 'b', 'c', `n${number}`].map((name) => counterWrite(name, chosen(number)));
+  counters.push(deletion(`n${number - 1}`));
+  await persist(store, {
+    counters,
+    allPending: [{ counter: 'a', pending: pending(number) }],
+    shared: sharedAt(number),
+    membership: null,
+  });
+  writeSync(1, `${number}\n`);
+}
+await store.close();

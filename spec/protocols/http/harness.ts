@@ -1,0 +1,181 @@
+/** Test helpers: a server on a free loopback port, a `TestService` behind it, and raw clients. */
+import { once } from 'node:events';
+import { request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
+import type { ExecutionContext } from 'ava';
+import type { KeyError } from '../../../src/counter/entries/keys.ts';
+import type { AppOptions } from '../../../src/protocols/http/app.ts';
+import { createHandler } from '../../../src/protocols/http/app.ts';
+import { HttpServer, type HttpServerOptions, type Upgrades } from '../../../src/protocols/http/server.ts';
+import type { Export, Result } from '../../../src/service/api/execute.ts';
+import type { BackupRecord } from '../../../src/service/backup/records.ts';
+import { metered } from '../../../src/service/statistics/metrics.ts';
+import { apiOf, TestService, type TestServiceOptions } from '../../app/node/test-service.ts';
+
+export { connectRaw, type RawClient, rawClient } from '../../base/net/raw-client.ts';
+
+/** The result of an operation that its idempotency key has stopped. */
+export function keyError(error: KeyError): Result {
+  return {
+    type: 'applied',
+    replies: [{ type: 'key error', error, number: { incarnation: 1, sequence: 1 }, position: 0 }],
+  };
+}
+
+/** An export of `records`, which must be in the order of a backup file. */
+export function exported(records: Iterable<BackupRecord | null>, more: Partial<Export> = {}): Export {
+  function* all() {
+    yield* records;
+    return 0;
+  }
+  return {
+    type: 'export',
+    cluster: [],
+    position: null,
+    horizon: 0,
+    size: 0,
+    records: all(),
+    unresponsive: [],
+    close() {},
+    ...more,
+  };
+}
+
+export interface Served {
+  readonly port: number;
+  readonly service: TestService;
+  /** The errors passed to `onError`. */
+  readonly errors: unknown[];
+  stop(boundMs: number): Promise<{ readonly cut: number }>;
+}
+
+type ServeOptions = TestServiceOptions &
+  Pick<
+    AppOptions,
+    | 'authenticator'
+    | 'certificateExpiry'
+    | 'origins'
+    | 'hosts'
+    | 'peerRoutes'
+    | 'bodyTimeoutMs'
+    | 'metrics'
+    | 'log'
+    | 'gate'
+  > &
+  Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'>;
+
+export async function serve(t: ExecutionContext, options: ServeOptions = {}): Promise<Served> {
+  const {
+    authenticator,
+    origins,
+    hosts,
+    certificateExpiry = () => null,
+    peerRoutes,
+    bodyTimeoutMs,
+    metrics,
+    log = () => {},
+    headTimeoutMs,
+    upgrades,
+    clients,
+    security,
+    gate,
+    ...serviceOptions
+  } = options;
+  const service = new TestService({ ...(metrics && { policyMetrics: metrics.policies }), ...serviceOptions });
+  const errors: unknown[] = [];
+  const onError = (error: unknown) => errors.push(error);
+  const handler = createHandler({
+    ...apiOf(service),
+    origins,
+    hosts,
+    certificateExpiry,
+    log,
+    onError,
+    ...(authenticator === undefined ? {} : { authenticator }),
+    ...(metrics === undefined ? {} : { metrics, execute: metered(service.execute, metrics.http) }),
+    ...(gate === undefined ? {} : { gate }),
+    ...(peerRoutes === undefined ? {} : { peerRoutes }),
+    ...(bodyTimeoutMs === undefined ? {} : { bodyTimeoutMs }),
+  });
+  const server = new HttpServer(handler, {
+    onError,
+    ...(headTimeoutMs === undefined ? {} : { headTimeoutMs }),
+    ...(upgrades === undefined ? {} : { upgrades }),
+    ...(clients === undefined ? {} : { clients }),
+    ...(security === undefined ? {} : { security }),
+  });
+  const { port } = await server.listen(0, '127.0.0.1');
+  t.teardown(() => server.stop(0));
+  return { port, service, errors, stop: (boundMs: number) => server.stop(boundMs) };
+}
+
+/** The protocol that `/echo` is upgraded to. */
+export const echo: Upgrades = {
+  wants: ({ url }) => url === '/echo',
+  accept(_, socket, early) {
+    socket.on('error', () => {});
+    socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n');
+    socket.write(early);
+    socket.pipe(socket);
+  },
+};
+
+export interface Reply {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly text: string;
+}
+
+export interface Ask {
+  readonly headers?: OutgoingHttpHeaders | undefined;
+  readonly body?: string | Buffer;
+}
+
+/** Sends one request on a new connection. */
+export async function ask(
+  port: number,
+  method: string,
+  path: string,
+  { headers, body }: Ask = {},
+): Promise<Reply> {
+  const request = httpRequest({
+    host: '127.0.0.1',
+    port,
+    method,
+    path,
+    agent: false,
+    headers: headers ?? {},
+  });
+  request.end(body);
+  const [response] = await once(request, 'response');
+  const chunks: Buffer[] = [];
+  for await (const chunk of response) chunks.push(chunk);
+  return { status: response.statusCode, headers: response.headers, text: Buffer.concat(chunks).toString() };
+}
+
+export function post(name: string, body: string, ...headers: string[]): string {
+  const head = [
+    `POST /counter/${name} HTTP/1.1`,
+    'Host: quorate',
+    `Content-Length: ${body.length}`,
+    ...headers,
+  ];
+  return `${head.join('\r\n')}\r\n\r\n${body}`;
+}
+
+export function get(path: string, ...headers: string[]): string {
+  return `${[`GET ${path} HTTP/1.1`, 'Host: quorate', ...headers].join('\r\n')}\r\n\r\n`;
+}
+
+/** A header that has no effect except to route the request through node:http. */
+export const TO_NODE_HTTP = 'Content-Encoding: identity';
+
+/** The head of an increment request, without its body. */
+export function head(length: number, ...headers: string[]): string {
+  const lines = ['POST /counter/c HTTP/1.1', 'Host: quorate', `Content-Length: ${length}`, ...headers];
+  return `${lines.join('\r\n')}\r\n\r\n`;
+}
+
+/** Masks the slots in responses, which depend on how the requests were batched. */
+export function withoutSlots(text: string): string {
+  return text.replaceAll(/(?<=Counter-Slot: |"slot": ?")[^\r"]*/g, '');
+}

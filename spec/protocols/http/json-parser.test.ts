@@ -1,0 +1,41 @@
+import test from 'ava';
+import fc from 'fast-check';
+import { HttpProblem } from '../../../src/protocols/http/errors.ts';
+import { parseObject } from '../../../src/protocols/http/json.ts';
+
+const parse = (text: string) => parseObject('the body', text, { example: '{}', isExact: () => true });
+
+function reference(text: string): unknown {
+  return JSON.parse(text, function (this: unknown, _key, value, context?: { source: string }) {
+    return typeof value === 'number' && !Array.isArray(this) ? context?.source : value;
+  });
+}
+
+test('the parser agrees with JSON.parse on damaged input, except that it keeps the digits of numeric fields', (t) => {
+  const value = fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.constantFrom('":1', '\\', '{"a":1,"a":2}'));
+  const damage = fc.constantFrom('', ...'"\\:,{}[]0-.e ');
+  fc.assert(
+    fc.property(value, fc.nat(), damage, (inner, offset, piece) => {
+      const valid = JSON.stringify({ before: 1e21, inner, after: -10 });
+      const at = 1 + (offset % valid.length);
+      const text = valid.slice(0, at) + piece + valid.slice(at);
+      let expected: unknown;
+      try {
+        expected = reference(text);
+      } catch {
+        t.throws(() => parse(text), { instanceOf: HttpProblem }, text);
+        return;
+      }
+      t.deepEqual(parse(text), expected, text);
+    }),
+    // The seed is fixed, because damage could also make two fields the same.
+    { numRuns: 2_000, seed: 1 },
+  );
+});
+
+test('neither white space nor escapes hide a repeated field or an exact number', (t) => {
+  for (const string of ['', '\\', '"', '\\"', '\\\\', '}'].map((one) => JSON.stringify(one))) {
+    t.throws(() => parse(`{"a" : ${string},\n"\\u0061"\t:2}`), { message: /may be given only once/ });
+    t.is(parse(`{"a":${string}, "b"\r\n: 9007199254740993 }`).b, '9007199254740993');
+  }
+});

@@ -1,0 +1,90 @@
+/** A Redis protocol server on a free loopback port, backed by a `TestService`. */
+import type { ExecutionContext } from 'ava';
+import {
+  ConnectionLimits,
+  type ConnectionLimitsOptions,
+  UNLIMITED,
+} from '../../../src/base/overload/connection-limits.ts';
+import { OPEN, type Security } from '../../../src/base/security/security.ts';
+import { int64Add } from '../../../src/counter/ops/add.ts';
+import type { Eviction } from '../../../src/protocols/resp/connection.ts';
+import { ScriptCache } from '../../../src/protocols/resp/scripts/cache.ts';
+import {
+  createRespServer,
+  type RespServer,
+  type RespServerOptions,
+} from '../../../src/protocols/resp/server.ts';
+import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
+import type { Settings } from '../../../src/service/settings.ts';
+import { ScriptMetrics } from '../../../src/service/statistics/metrics.ts';
+import { operationsText } from '../../../src/service/trace/events.ts';
+import { apiOf, TestService, type TestServiceOptions } from '../../app/node/test-service.ts';
+import { connectRaw, type RawClient } from '../../base/net/raw-client.ts';
+
+export const NO_PEERS = { alive: () => new Set<string>(), send: () => {} };
+
+export interface ServedResp {
+  readonly server: RespServer;
+  readonly port: number;
+  readonly service: TestService;
+  readonly scripts: ScriptCache;
+  readonly errors: unknown[];
+  readonly evictions: Eviction[];
+  readonly client: RawClient;
+  connect(): Promise<RawClient>;
+}
+
+export async function serveResp(
+  t: ExecutionContext,
+  {
+    gate,
+    luaBytes,
+    freeBytes,
+    ...options
+  }: TestServiceOptions & Pick<RespServerOptions, 'gate' | 'luaBytes' | 'freeBytes'> = {},
+  limits: ConnectionLimitsOptions = UNLIMITED,
+  security: Security = OPEN,
+  access: Access = NO_TOKENS,
+  memoryLimit?: number,
+  durability: Settings['durability'] = 'disk',
+): Promise<ServedResp> {
+  const service = new TestService(options);
+  const errors: unknown[] = [];
+  const evictions: Eviction[] = [];
+  const onError = (error: unknown) => errors.push(error);
+  const scripts = new ScriptCache(NO_PEERS, new ScriptMetrics());
+  const server = createRespServer({
+    ...apiOf(service),
+    access,
+    clients: new ConnectionLimits(limits),
+    security,
+    durability,
+    scripts,
+    memoryLimit,
+    luaBytes,
+    freeBytes,
+    ...(gate && { gate }),
+    onEviction: (eviction) => evictions.push(eviction),
+    onError,
+  });
+  const { port } = await server.listen(0, '127.0.0.1');
+  t.teardown(() => server.stop(0));
+  const connect = () => connectRaw(t, port);
+  return { server, port, service, scripts, errors, evictions, connect, client: await connect() };
+}
+
+/** How `calls` shows `times` pipelined INCRBYs. */
+export function incrCall(name: string, amount = 1n, times = 1): string {
+  return `step ${name} ${operationsText([{ ...int64Add(amount), ...(times > 1 && { times }) }])}`;
+}
+
+/** The bytes that a client sends for `line`, whose words are separated by spaces. */
+export function command(line: string): string {
+  const args = line.split(' ').map((arg) => Buffer.from(arg).toString('latin1'));
+  return `*${args.length}\r\n${args.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`;
+}
+
+/** Replaces each CRLF with a space, to keep expected replies readable. */
+export function replies(text: string): string {
+  return text.replaceAll('\r\n', ' ').trimEnd();
+}

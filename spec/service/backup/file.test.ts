@@ -1,0 +1,96 @@
+import { createHash } from 'node:crypto';
+import test from 'ava';
+import { BackupParser, type Defect, InvalidBackup } from '../../../src/service/backup/file.ts';
+import { jsonLine } from '../../../src/service/backup/records.ts';
+import { backupOf, HOLD, RESPONSE } from '../../app/cli/backups.ts';
+
+const RECORDS = [
+  { name: 'a', value: '0' },
+  { name: 'b\u2028\r\n', value: '-7', expiresAt: 2_000_000_000_000 },
+  { name: '🍎', value: '3', limits: [{ window: 60_000, used: '3', resetsAt: 2_000_000_000_000 }] },
+];
+const backup = Buffer.from(await backupOf(RECORDS));
+const [header = '', first = '', second = '', third = '', trailer = ''] = backup.toString().split(/(?<=\n)/);
+
+async function defectOf(...chunks: readonly (string | Buffer)[]): Promise<Defect | null> {
+  try {
+    await Array.fromAsync(new BackupParser().records(chunks.map((chunk) => Buffer.from(chunk))));
+    return null;
+  } catch (error) {
+    if (error instanceof InvalidBackup) return error.code;
+    throw error;
+  }
+}
+
+/** Appends a correct trailer, so that only the lines themselves are at fault. */
+function sealed(...lines: readonly string[]): string {
+  const text = lines.join('');
+  const sha256 = createHash('sha256').update(text).digest('hex');
+  const entries = lines.filter((line) => line.includes('"id"')).length;
+  return `${text}${JSON.stringify({ counters: lines.length - 1 - entries, entries, sha256 })}\n`;
+}
+
+test('a backup is read back unchanged, wherever its chunks are split', async (t) => {
+  const bytes = [...backup].map((byte) => Buffer.of(byte));
+  t.deepEqual(await Array.fromAsync(new BackupParser().records(bytes)), RECORDS);
+  t.deepEqual(await Array.fromAsync(new BackupParser().records([Buffer.from(await backupOf([]))])), []);
+  t.notRegex(backup.toString(), /[\r\u2028]/, 'other tools split lines at these');
+});
+
+test('truncation at any byte is detected', async (t) => {
+  for (let length = 0; length < backup.length; length += 1)
+    t.is(await defectOf(backup.subarray(0, length)), 'truncated', `${length} bytes`);
+});
+
+test('a flipped bit in any byte is detected', async (t) => {
+  for (const [at, byte] of backup.entries())
+    t.not(await defectOf(Buffer.from(backup.with(at, byte ^ (1 << (at % 8))))), null, `byte ${at}`);
+});
+
+test('missing, repeated, reordered and appended lines are detected', async (t) => {
+  t.is(await defectOf(sealed(header, first, second, third)), null);
+  for (const chunks of [
+    [header, first, third, trailer],
+    [sealed(header, first, first)],
+    [sealed(header, second, first)],
+    [backup, backup],
+    [header, first, backup],
+    [backup, 'x'],
+    [header, '\n', first, second, third, trailer],
+    [sealed(header, '{"name":"a","value":"1","holds":[]}\n')],
+    [sealed(header, '{"name":"a","value":"1.5"}\n')],
+  ])
+    t.is(await defectOf(...chunks), 'corrupt', chunks.join(''));
+});
+
+test('entries must follow the counters, in order', async (t) => {
+  const [hold, response] = [jsonLine(HOLD), jsonLine(RESPONSE)];
+  t.is(await defectOf(sealed(header, third, hold, response)), null);
+  for (const lines of [
+    [hold, third],
+    [response, hold],
+    [hold, hold],
+  ])
+    t.is(await defectOf(sealed(header, ...lines)), 'corrupt');
+});
+
+test('a backup of version 1 is still read', async (t) => {
+  const text = `{"format":"quorate-backup","version":1}\n${first}`;
+  const sha256 = createHash('sha256').update(text).digest('hex');
+  t.is(await defectOf(text, jsonLine({ counters: 1, sha256 })), null);
+});
+
+test('unsupported versions and other file types get their own error codes', async (t) => {
+  t.is(await defectOf(sealed(header.replace('"version":5', '"version":6'), first)), 'unsupported-version');
+  t.is(await defectOf(first), 'not-a-backup');
+  t.is(await defectOf('<html>\n'), 'not-a-backup');
+  t.is(await defectOf(Buffer.of(0x1f, 0x8b, 8)), 'not-a-backup');
+});
+
+test('an endless line is rejected without buffering it', async (t) => {
+  function* endless() {
+    yield Buffer.from(header);
+    for (;;) yield Buffer.alloc(4_096, ' ');
+  }
+  await t.throwsAsync(Array.fromAsync(new BackupParser().records(endless())), { code: 'corrupt' });
+});

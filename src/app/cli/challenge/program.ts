@@ -1,0 +1,38 @@
+/** The command line of the challenge executable. */
+import { Command } from 'commander';
+import { checkFileSystem } from '../../../consensus/store/data-directory.ts';
+import { idArgument, type Settings, settingOptions } from '../../../service/settings.ts';
+import { runProgram } from '../exit.ts';
+import { runNode } from '../run.ts';
+import type { DirectoryChoice } from './data-directory.ts';
+
+interface ChallengeOptions extends Omit<Settings, 'id' | 'data'> {
+  readonly data?: string;
+}
+
+const program = new Command('challenge-executable')
+  .description(
+    'Run a node of Quorate, a replicated counter database. It starts serving counters once any node has ' +
+      'received the node list through POST /config.',
+  )
+  .addArgument(idArgument)
+  .showHelpAfterError(
+    'Usage: challenge-executable <id>, with a different ID for each node: 1, 2, … (see --help)',
+  )
+  .addHelpText(
+    'after',
+    `
+Without --data, the data is stored next to the program. If that fails, the node
+tries /var/tmp, /tmp, $TMPDIR, $HOME and the working directory. Each ID and each
+extracted copy of the program has its own data.`,
+  );
+for (const option of settingOptions()) program.addOption(option);
+
+export function runChallenge(
+  findDirectory: (id: string, attempt: DirectoryChoice['attempt']) => Promise<string>,
+): void {
+  program.action(async (id: string, options: ChallengeOptions) => {
+    await runNode({ ...options, id, data: options.data ?? (await findDirectory(id, checkFileSystem)) });
+  });
+  runProgram(program);
+}

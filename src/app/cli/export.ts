@@ -1,0 +1,203 @@
+/** `quorate export`: writes a backup of all counters. */
+import { randomUUID } from 'node:crypto';
+import { createWriteStream, rmSync } from 'node:fs';
+import { open as openFile, realpath, rename, stat } from 'node:fs/promises';
+import type { IncomingHttpHeaders } from 'node:http';
+import { dirname } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { setImmediate } from 'node:timers/promises';
+import type { StreamedResponse } from '../../base/net/http-client.ts';
+import type { Address } from '../../consensus/cluster/configuration.ts';
+import { foundersOf } from '../../consensus/cluster/membership.ts';
+import { syncDirectory } from '../../consensus/store/directory.ts';
+import { backupOf } from '../../service/backup/export.ts';
+import { BackupParser, writeBackup } from '../../service/backup/file.ts';
+import { failOver } from './failover.ts';
+import { hasAllCounters, OneCluster, waitForTransfer } from './members.ts';
+import { formatCounters, formatRecords, ProgressLine } from './output.ts';
+import { streamFrom, UnavailableError, withRetries } from './request.ts';
+import type { Target, Targets } from './targets.ts';
+
+export interface ExportFlags {
+  readonly node: Targets;
+  readonly output?: string;
+  readonly json?: true;
+  readonly local?: true;
+  /** The data directory of a stopped node. */
+  readonly data?: string;
+}
+
+type File = AsyncIterable<Buffer | string>;
+
+interface Exported {
+  /** The node or the data directory. */
+  readonly source: string;
+  readonly summary: BackupParser['summary'];
+  /** Nodes that did not respond. */
+  readonly unreachable: readonly Address[];
+}
+
+export async function exportCounters(options: ExportFlags): Promise<void> {
+  const { output, data } = options;
+  const { source, summary, unreachable } = await (data === undefined
+    ? fromNode(options)
+    : fromDirectory(data, output));
+  const { counters, entries, incomplete } = summary;
+  if (options.json && output !== undefined)
+    console.log(JSON.stringify({ counters, entries, incomplete, output, unreachable }));
+  console.error(`Exported ${formatRecords(summary)}.`);
+  if (options.local || data !== undefined)
+    console.error(`This is the local data of ${source}, which may be stale.`);
+  if (incomplete > 0)
+    console.error(
+      `The node lacks recent keys or holds of ${formatCounters(incomplete)}, so a retry may count again after a restore.`,
+    );
+  if (unreachable.length > 0)
+    console.error(
+      `The export may be missing increments still pending (status 202) on ${unreachable.join(', ')}.`,
+    );
+}
+
+/** Verifies the backup while it writes it, so that a backup that `quorate import` would reject never replaces a good one. */
+async function save(file: File, output: string | undefined): Promise<Exported['summary']> {
+  const parser = new BackupParser();
+  const { summary } = parser;
+  const progress = new ProgressLine();
+  async function* shown() {
+    for await (const chunk of parser.verified(file)) {
+      const share = (summary.counters + summary.entries) / Math.max(1, summary.size);
+      progress.show(formatRecords(summary), Math.min(1, share));
+      yield chunk;
+    }
+  }
+  try {
+    await writeOutput(shown(), output);
+  } finally {
+    progress.end();
+  }
+  return summary;
+}
+
+/** Writes to stdout, or replaces the file `output` once `content` is complete. */
+export function writeOutput(content: File, output: string | undefined): Promise<void> {
+  return output === undefined
+    ? pipeline(content, process.stdout, { end: false }).catch(explainClosed)
+    : replaceFile(output, content);
+}
+
+const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
+
+/** Replaces the file atomically and durably, so that a failed export leaves the previous backup in place. */
+async function replaceFile(output: string, content: File): Promise<void> {
+  const previous = await stat(output).catch(() => null);
+  // A rename would replace the device or pipe itself.
+  if (previous?.isFile() === false) return pipeline(content, createWriteStream(output));
+  const path = previous === null ? output : await realpath(output);
+  // Unique, because scheduled exports can overlap.
+  const part = `${path}.${randomUUID().slice(0, 8)}.part`;
+  const discard = () => rmSync(part, { force: true });
+  const interrupted = (signal: NodeJS.Signals) => {
+    discard();
+    process.kill(process.pid, signal);
+  };
+  for (const signal of SIGNALS) process.once(signal, interrupted);
+  try {
+    const file = await openFile(part, 'wx', previous?.mode);
+    await pipeline(content, file.createWriteStream({ flush: true }));
+    await rename(part, path);
+    await syncDirectory(dirname(path));
+  } finally {
+    discard();
+    for (const signal of SIGNALS) process.off(signal, interrupted);
+  }
+}
+
+/** Explains a closed output, as after `quorate export | head`. */
+function explainClosed(error: unknown): never {
+  const isClosed = error instanceof Error && 'code' in error && error.code === 'EPIPE';
+  throw isClosed ? new Error('the output was closed before all counters were written') : error;
+}
+
+interface Download {
+  readonly what: string;
+  readonly open: (node: Target, signal?: AbortSignal) => Promise<StreamedResponse>;
+}
+
+/**
+ * Streams a response from one of the nodes to `write`. A snapshot doesn't outlive its connection, so an interrupted download
+ * has to start over. A pipe can't, so it fails instead of getting parts of two snapshots.
+ */
+export async function download<T>(
+  { node: nodes, output }: Pick<ExportFlags, 'node' | 'output'>,
+  { what, open }: Download,
+  write: (body: File, node: Target, headers: IncomingHttpHeaders) => Promise<T>,
+): Promise<T> {
+  const cluster = new OneCluster(nodes);
+  const isFile = output !== undefined && (await stat(output).catch(() => null))?.isFile() !== false;
+  let firstNode: Target | undefined;
+  let wasInterrupted = false;
+  const attempt = async (node: Target, signal?: AbortSignal) => {
+    await cluster.expect(node);
+    firstNode ??= node;
+    const response = await open(node, isFile ? signal : undefined);
+    const interrupted = (error: unknown) => {
+      wasInterrupted = true;
+      const cause = isFile && signal?.aborted ? 'the node stopped responding' : (error as Error).message;
+      const message = `the ${what} from ${node} was interrupted and is incomplete: ${cause}; the node's log may have the cause`;
+      return isFile ? new UnavailableError(message) : new Error(message);
+    };
+    async function* body() {
+      try {
+        yield* response.body;
+      } catch (error) {
+        throw interrupted(error);
+      }
+    }
+    try {
+      return await write(body(), node, response.headers);
+    } catch (error) {
+      // A proxy can end its response normally after the node's has broken off.
+      throw (error as { code?: unknown }).code === 'truncated' ? interrupted(error) : error;
+    } finally {
+      response.body.destroy();
+    }
+  };
+  const tryAll = () => failOver(nodes, attempt);
+  return tryAll().catch(async (error: unknown) => {
+    if (!(error instanceof UnavailableError) || firstNode === undefined) throw error;
+    // Nodes can't take a snapshot while a state transfer is in progress.
+    if (!wasInterrupted && !(await waitForTransfer(firstNode))) throw error;
+    return isFile ? withRetries(tryAll) : tryAll();
+  });
+}
+
+function fromNode(options: ExportFlags): Promise<Exported> {
+  const { node: nodes, local, output } = options;
+  const path = local ? '/export?consistency=local' : '/export';
+  const open: Download['open'] = (node, signal) => streamFrom(node, path, signal);
+  return download(options, { what: 'export', open }, async (body, source, headers) => {
+    // A node that is empty or still joining would serve its local copy too, which would then replace a good backup.
+    if (local && nodes.length > 1 && !(await hasAllCounters(source)))
+      throw new UnavailableError(`${source} may lack counters; to export it anyway, list no other node`);
+    const unreachable = String(headers['counter-unreachable'] ?? '').split(', ');
+    return { source, summary: await save(body, output), unreachable: unreachable.filter(Boolean) };
+  });
+}
+
+async function fromDirectory(directory: string, output: string | undefined): Promise<Exported> {
+  const { withStoredSnapshot } = await import('../../consensus/store/offline.ts');
+  let damaged = 0;
+  const skip = ({ message }: Error) => {
+    damaged += 1;
+    console.error(`Skipped: ${message}`);
+  };
+  return withStoredSnapshot(directory, skip, async (snapshot, self, membership) => {
+    if (membership?.backup !== undefined && !membership.isRestored)
+      throw new Error(`${directory} has only a part of a backup, because its restore did not finish`);
+    const cluster = foundersOf(membership);
+    const backup = backupOf(snapshot, { cluster, self, now: Date.now(), isSynchronized: false });
+    const provenance = { consistency: 'local', source: directory, damaged: () => damaged } as const;
+    const file = writeBackup(provenance, backup, () => setImmediate());
+    return { source: directory, summary: await save(file, output), unreachable: [] };
+  });
+}

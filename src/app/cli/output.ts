@@ -1,0 +1,68 @@
+/** Terminal output shared by the commands. */
+import manifest from '../../../package.json' with { type: 'json' };
+
+/** What Quorate is. */
+export const PITCH = manifest.description;
+
+export function formatCounters(count: number): string {
+  return count === 1 ? '1 counter' : `${count} counters`;
+}
+
+/** What a backup has. Entries are mentioned only if there are any. */
+export function formatRecords({
+  counters,
+  entries,
+}: {
+  readonly counters: number;
+  readonly entries: number;
+}): string {
+  return entries === 0
+    ? formatCounters(counters)
+    : `${formatCounters(counters)} and ${formatEntries(entries)}`;
+}
+
+export function formatEntries(count: number): string {
+  return count === 1 ? '1 key or hold' : `${count} keys and holds`;
+}
+
+/** Without a terminal, progress is printed as a new line this often. */
+const PROGRESS_INTERVAL_MS = 5_000;
+
+/** A progress line on stderr. */
+export class ProgressLine {
+  readonly #stream = process.stderr;
+  #printedAt = performance.now();
+
+  /** `share` is the completed fraction, from 0 to 1. Without it, there is no bar. */
+  show(what: string, share: number | null = null): void {
+    if (!this.#stream.isTTY) return void this.#print(what, share);
+    const done = Math.floor((share ?? 0) * 30);
+    const bar =
+      share === null ? '' : `${'█'.repeat(done)}${'░'.repeat(30 - done)} ${Math.floor(share * 100)}% `;
+    this.#stream.write(`\r\x1b[K${`${bar}${what}`.slice(0, (this.#stream.columns || Infinity) - 1)}`);
+  }
+
+  #print(what: string, share: number | null): void {
+    if (share === null || performance.now() - this.#printedAt < PROGRESS_INTERVAL_MS) return;
+    this.#printedAt = performance.now();
+    console.error(`${Math.floor(share * 100)}% ${what}`);
+  }
+
+  /** Clears the line. */
+  end(): void {
+    if (this.#stream.isTTY) this.#stream.write('\r\x1b[K');
+  }
+}
+
+/** Left-aligns each column to the width of its longest cell. */
+export function table(rows: readonly (readonly string[])[]): string {
+  const width = (column: number) => Math.max(...rows.map((row) => row[column]?.length ?? 0));
+  return rows
+    .map((row) =>
+      row
+        .map((cell, at) => cell.padEnd(width(at)))
+        .join('  ')
+        .trimEnd(),
+    )
+    .join('\n');
+}

@@ -1,0 +1,161 @@
+/** `quorate restore`: creates a cluster from a backup. It serves no client until all of the backup is in. */
+import { setTimeout as pause } from 'node:timers/promises';
+import * as z from 'zod';
+import type { Address } from '../../consensus/cluster/configuration.ts';
+import { majority } from '../../consensus/paxos/environment.ts';
+import { CommandFailure } from './exit.ts';
+import { failOver, probe } from './failover.ts';
+import { type OpenBackup, openVerified, sendBackup } from './import.ts';
+import { expectUnclaimed, OneCluster } from './members.ts';
+import { formatRecords } from './output.ts';
+import { peerOf, requestOk, withRetries } from './request.ts';
+import { DEFAULT_TARGETS, type Target, type Targets } from './targets.ts';
+
+export interface RestoreOptions {
+  readonly members: readonly Address[];
+  readonly node: Targets;
+  readonly json?: true;
+}
+
+/** How long the command waits for the other members to start serving. A slower one learns of the completion by gossip. */
+const OPEN_TIMEOUT_MS = 2_000;
+
+/** How long it waits for all members to connect. A small backup is restored before they have. */
+const CONNECT = { attempts: 25, intervalMs: 200 };
+
+const NEEDS_EMPTY_NODES =
+  'Nothing was changed. A restore needs nodes with empty data directories: see docs/backup.md#restore';
+
+const Config = z.object({
+  epoch: z.int(),
+  nodes: z.array(z.object({ address: z.string(), unreachableSince: z.string().optional() })),
+  restore: z.object({ backup: z.string(), complete: z.boolean() }).optional(),
+});
+
+/** Rejects with a CommandFailure of kind `unknown` if the cluster may have been created, and still awaits the rest. */
+export async function restoreCluster(paths: readonly string[], options: RestoreOptions): Promise<void> {
+  const files = new AsyncDisposableStack();
+  await run(paths, options, files).finally(() => files.disposeAsync());
+}
+
+async function run(
+  paths: readonly string[],
+  options: RestoreOptions,
+  files: AsyncDisposableStack,
+): Promise<void> {
+  const { members } = options;
+  const nodes = options.node === DEFAULT_TARGETS ? members : options.node;
+  const candidates: OpenBackup[] = [];
+  for (const path of paths) candidates.push(await openVerified(path, files));
+  const chosen = latestOf(candidates);
+  const { path, summary } = chosen;
+  const { sha256: backup, counters, entries, damaged } = summary;
+  const latest = paths.length > 1 ? ', which is the latest' : '';
+  console.error(`Restoring ${formatRecords(summary)} from ${path}${latest}.`);
+  if (damaged > 0)
+    console.error(`Warning: ${path} is from a damaged node, and lacks what could not be read.`);
+  for (const other of candidates.filter((one) => one !== chosen && one.summary.consistency === 'local'))
+    console.error(
+      `Warning: ${other.path} is not used, so the increments that only its node has (status 202) are lost.`,
+    );
+  const wasComplete = await create(nodes, members, backup);
+  if (wasComplete) console.error('This backup has already been restored, so nothing was changed.');
+  else {
+    await sendBackup(chosen, { node: nodes, backup })
+      .then(() => open(nodes, members, backup))
+      .catch((error: Error) => {
+        const advice =
+          'The cluster serves no client until the restore has finished, so run the command again.';
+        throw new CommandFailure(`${error.message}\n${advice}`, 'unknown');
+      });
+    console.error('The cluster is restored, and serves clients.');
+  }
+  for (const warning of await warningsOf(nodes, members).catch(() => []))
+    console.error(`Warning: ${warning}`);
+  if (options.json) console.log(JSON.stringify({ file: path, counters, entries, changed: !wasComplete }));
+}
+
+/**
+ * The backup with the highest position. `createdAt` says nothing, because a survivor's data may be much older than its export. Of
+ * two at the same position, a local export also has the writes that its node didn't know to be committed.
+ */
+export function latestOf<Backup extends Pick<OpenBackup, 'path' | 'summary'>>(
+  backups: readonly Backup[],
+): Backup {
+  const rankOf = ({ summary }: Backup) => `${summary.position} ${summary.consistency === 'local' ? 1 : 0}`;
+  const latest = backups.reduce((best, one) => (rankOf(one) > rankOf(best) ? one : best));
+  const undecided = (reason: string) =>
+    new Error(`${reason}. Name only the file to restore. Nothing was changed.`);
+  for (const { path, summary } of backups.filter((one) => one !== latest)) {
+    const anonymous = [latest, { path, summary }].find((one) => one.summary.cluster.length === 0);
+    if (anonymous !== undefined) throw undecided(`${anonymous.path} does not say which cluster it is from`);
+    // Each lists a majority of its cluster's founders, and no node founds two clusters.
+    if (!summary.cluster.some((id) => latest.summary.cluster.includes(id)))
+      throw undecided(`${latest.path} and ${path} are from different clusters`);
+    if (latest.summary.damaged > 0)
+      throw undecided(
+        `${latest.path} is the latest, but it is from a damaged node, and lacks what could not be read`,
+      );
+  }
+  return latest;
+}
+
+/** Creates the cluster, unless an earlier run has. Resolves with whether that run has finished. */
+function create(nodes: Targets, actors: readonly Address[], backup: string): Promise<boolean> {
+  const cluster = new OneCluster(nodes);
+  const attempt = async (node: Target, signal?: AbortSignal) => {
+    await cluster.expect(node);
+    const { epoch, restore } = await configOf(node, signal);
+    if (restore?.complete && restore.backup === backup) return true;
+    // A node of 1.x would treat the request as a membership change.
+    if (epoch > 0 && restore === undefined)
+      throw new Error(`${node} already belongs to a cluster. ${NEEDS_EMPTY_NODES}`);
+    if (epoch === 0) await expectUnclaimed([node, ...actors.map((actor) => peerOf(node, actor))], actors);
+    await requestOk(node, '/config', { json: { actors, backup }, signal });
+    return false;
+  };
+  return withRetries(async () => {
+    // Other commands never use an empty node while one is unreachable, because that one may have a cluster.
+    const probes = await Promise.all(nodes.map((node) => probe(node)));
+    const running = probes.filter(({ state }) => state !== 'unreachable').map(({ node }) => node);
+    return failOver(running.length >= majority(nodes.length) ? running : nodes, attempt);
+  });
+}
+
+async function configOf(node: Target, signal?: AbortSignal) {
+  return Config.parse(JSON.parse((await requestOk(node, '/config', { signal })).body));
+}
+
+/** A mistyped member would otherwise go unnoticed until a second node fails. */
+async function warningsOf(nodes: Targets, members: readonly Address[]): Promise<string[]> {
+  const found = await failOver(nodes, async (node, signal) => {
+    for (let attempt = 1; ; attempt += 1) {
+      const config = await configOf(node, signal);
+      if (attempt === CONNECT.attempts || config.nodes.every((one) => !one.unreachableSince))
+        return config.nodes;
+      await pause(CONNECT.intervalMs);
+    }
+  });
+  const actual = found.map(({ address }) => address);
+  const warnings = found
+    .filter(({ unreachableSince }) => unreachableSince)
+    .map(
+      ({ address }) =>
+        `${address} is unreachable. Start it, or run: quorate members replace ${address} NEW_ADDRESS`,
+    );
+  if (actual.toSorted().join() === members.toSorted().join()) return warnings;
+  return [
+    ...warnings,
+    `the members are ${actual.join(', ')}, and not those in --members. Change them with \`quorate members\`.`,
+  ];
+}
+
+/** Marks the restore as complete on every member. Gossip would spread that too, but clients may connect as soon as the command exits. */
+async function open(nodes: Targets, members: readonly Address[], backup: string): Promise<void> {
+  const send = (node: Target, signal?: AbortSignal) =>
+    requestOk(node, '/import', { json: { backup, complete: true }, signal }).then(() => node);
+  const first = await withRetries(() => failOver(nodes, send));
+  await Promise.allSettled(
+    members.map((member) => send(peerOf(first, member), AbortSignal.timeout(OPEN_TIMEOUT_MS))),
+  );
+}

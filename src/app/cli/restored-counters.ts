@@ -1,0 +1,44 @@
+import { compareNames } from '../../consensus/register/name-order.ts';
+import { type BackupRecord, type EntryRecord, isEntry } from '../../service/backup/records.ts';
+
+const FATES = ['absent', 'restored', 'conflict'] as const;
+/** An `absent` counter has expired, or isn't in the backup. A `conflict` was skipped, and differs from the backup. */
+export type CounterFate = (typeof FATES)[number];
+
+/**
+ * Tracks what became of each counter of a backup. A set of their names could take gigabytes, so this
+ * keeps one byte per counter, and reads the names from the file again while the entries are restored.
+ */
+export class RestoredCounters {
+  readonly #flags: Uint8Array;
+  readonly #records: AsyncIterator<BackupRecord>;
+  #added = 0;
+  #read = 0;
+  #next: BackupRecord | undefined;
+  /** The counters whose entries may still follow. Entries sort by name plus ID, so each is a prefix of the next. */
+  #open: { readonly name: string; readonly fate: CounterFate }[] = [];
+
+  /** @param records The backup's records from the start, of which `count` are counters. */
+  constructor(count: number, records: AsyncIterator<BackupRecord>) {
+    this.#flags = new Uint8Array(count);
+    this.#records = records;
+  }
+
+  /** Call this for each counter, in the order of the file. */
+  add(fate: CounterFate): void {
+    this.#flags[this.#added++] = FATES.indexOf(fate);
+  }
+
+  /** What became of the entry's counter. Call this in the order of the file, after all counters are added. */
+  async fateOf({ name, id }: EntryRecord): Promise<CounterFate> {
+    for (;;) {
+      this.#next ??= (await this.#records.next()).value;
+      const next = this.#next as BackupRecord;
+      if (isEntry(next) || compareNames(next.name, name + id) > 0)
+        return this.#open.find((one) => one.name === name)?.fate ?? 'absent';
+      this.#open = this.#open.filter((earlier) => next.name.startsWith(earlier.name));
+      this.#open.push({ name: next.name, fate: FATES[this.#flags[this.#read++] as number] as CounterFate });
+      this.#next = undefined;
+    }
+  }
+}

@@ -1,0 +1,73 @@
+/** `quorate usage`: shows one counter's periods, or writes a report for a prefix. */
+
+import { createHash } from 'node:crypto';
+import { pathOf } from '../../../client/src/arguments.ts';
+import { parseObject } from '../../../client/src/reply.ts';
+import { MAX_BACKUP_LINE_BYTES } from '../../base/limits.ts';
+import { download, writeOutput } from './export.ts';
+import { failOver } from './failover.ts';
+import { table } from './output.ts';
+import { requestOk, streamFrom, UnavailableError } from './request.ts';
+import type { Target, Targets } from './targets.ts';
+
+const PARAMETERS = ['prefix', 'unit', 'at', 'ended', 'format'] as const;
+
+export interface UsageOptions extends Partial<Record<(typeof PARAMETERS)[number], string>> {
+  readonly node: Targets;
+  readonly output?: string;
+  readonly json?: true;
+}
+
+export async function usage(name: string | undefined, options: UsageOptions): Promise<void> {
+  if (name === undefined) return report(options);
+  const misplaced = ([...PARAMETERS, 'output'] as const).find((option) => options[option] !== undefined);
+  if (misplaced !== undefined)
+    throw new Error(`--${misplaced} is for a report, so use --prefix instead of a counter's name`);
+  const { node, json } = options;
+  const path = `${pathOf(name)}/usage`;
+  const { body } = await failOver(node, (one, signal) =>
+    requestOk(one, path, { accept: 'application/json', signal }),
+  );
+  const found: { plan: string | null; periods: Record<string, unknown>[] } = JSON.parse(body);
+  if (json) return console.log(JSON.stringify(found));
+  if (found.plan !== null) console.log(`Plan: ${found.plan}`);
+  // The columns are the node's, which may be of another version.
+  const rows = found.periods.map(({ open, final, ...columns }) => ({
+    ...columns,
+    status: open ? 'open' : final ? 'final' : 'closed',
+  }));
+  if (rows[0] === undefined) return console.log('No usage in any calendar period.');
+  const header = Object.keys(rows[0]).map((column) => column.toUpperCase());
+  console.log(
+    table([header, ...rows.map((row) => Object.values(row).map((cell) => `${cell ?? '–'}`))]).trimEnd(),
+  );
+}
+
+async function report(options: UsageOptions): Promise<void> {
+  const { output, json } = options;
+  const query = new URLSearchParams({ format: json ? 'ndjson' : 'csv' });
+  for (const name of PARAMETERS) if (options[name] !== undefined) query.set(name, options[name]);
+  const open = (node: Target, signal?: AbortSignal) => streamFrom(node, `/usage?${query}&trailer`, signal);
+  await download(options, { what: 'report', open }, (body, node, headers) => {
+    // Don't print a proxy's sign-in page.
+    if (!/csv|ndjson/.test(headers['content-type'] ?? ''))
+      throw new UnavailableError(`${node} did not return a report; is it a Quorate node?`);
+    return writeOutput(verified(body), output);
+  });
+}
+
+/** Passes a report through, except for its last line. Throws unless that is the trailer of the rest. */
+async function* verified(body: AsyncIterable<Buffer | string>): AsyncGenerator<Buffer> {
+  const hash = createHash('sha256');
+  let last = Buffer.alloc(0);
+  for await (const chunk of body) {
+    const bytes = Buffer.concat([last, Buffer.from(chunk)]);
+    const lines = bytes.subarray(0, bytes.subarray(0, -1).lastIndexOf('\n') + 1);
+    last = bytes.subarray(lines.length);
+    if (last.length > MAX_BACKUP_LINE_BYTES) break;
+    hash.update(lines);
+    yield lines;
+  }
+  if (parseObject(last.toString()).sha256 !== hash.digest('hex'))
+    throw Object.assign(new Error('its trailer is missing or does not match'), { code: 'truncated' });
+}

@@ -1,0 +1,506 @@
+/** This node as a member of its cluster: its store, its links and, once it is configured, its core. */
+
+import { ticks } from '../../base/limits.ts';
+import { explain } from '../../base/observe/explain.ts';
+import type { Log } from '../../base/observe/log.ts';
+import { throttled } from '../../base/observe/throttle.ts';
+import { nextTurn } from '../../base/overload/turns.ts';
+import { MEMORY } from '../../base/runtime/memory.ts';
+import { ClusterClock } from '../../consensus/cluster/clocks.ts';
+import type { Address } from '../../consensus/cluster/configuration.ts';
+import type { Instance } from '../../consensus/cluster/instance.ts';
+import {
+  addressesOf,
+  type Membership,
+  memberNamed,
+  membersOf,
+  nameAt,
+  relocated,
+} from '../../consensus/cluster/membership.ts';
+import { Admission, admissionWarnings, logAbandoned } from '../../consensus/membership/admission.ts';
+import { Bootstrap } from '../../consensus/membership/bootstrap.ts';
+import { CloneDetector } from '../../consensus/membership/clone-detection.ts';
+import { Reachability, readinessOf, reportOf } from '../../consensus/membership/report.ts';
+import { isHere, linkSettingsOf, locate } from '../../consensus/membership/self-discovery.ts';
+import type { NodeId } from '../../consensus/paxos/ballot.ts';
+import { majority } from '../../consensus/paxos/environment.ts';
+import type { ClusterVersion } from '../../consensus/register/version.ts';
+import type { NodeStore } from '../../consensus/store/store.ts';
+import { clusterOf, type Hello, type LinkSettings } from '../../consensus/transport/hello.ts';
+import type { Links, LinksListener } from '../../consensus/transport/links.ts';
+import { INVITATION_PATH } from '../../consensus/transport/peer-routes.ts';
+import { LIST_CHANGED } from '../../service/api/reasons.ts';
+import type { ConfigReport, OverloadScope, Readiness } from '../../service/api/service.ts';
+import { Core } from '../../service/counter-core.ts';
+import type { ListenAddress, Settings } from '../../service/settings.ts';
+import type { TraceFile } from '../../service/trace/file.ts';
+import { TraceRecorder } from '../../service/trace/recorder.ts';
+
+/** 2025-01-01. A clock that shows an earlier date has not been set, as after a boot without a battery. */
+const EARLIEST_WALL_CLOCK_MS = 1_735_689_600_000;
+/** If the previous flush had this many counters, the next one waits for as many to accumulate. */
+export const GROUP_COMMIT_SIZE = 16;
+/** The longest that a flush waits for them. It is shorter than a tick, so it has its own timer. */
+export const GROUP_COMMIT_DELAY_MS = 1;
+/**
+ * A node without a majority disconnects its long-lived clients after this long, and after a start, lets increments wait for
+ * this long. A link opens or recovers much sooner.
+ */
+export const ISOLATION_GRACE_TICKS = ticks(2_000);
+
+const WRONG_CLOCK =
+  'Windows and TTLs follow cluster time and are not affected. Correct this clock, for example with NTP. Stepping it is safe.';
+const TIME_JUMPED =
+  'This is harmless if only this machine was suspended. Otherwise a majority of the clocks have stepped, which moves windows, TTLs and billing periods: check NTP on all nodes.';
+const NO_CLUSTER_TIME =
+  'Operations on windows and TTLs will fail; plain counters still work. Synchronize the clocks with NTP, or start the nodes that are down.';
+
+const MOVE_NOT_VERIFIED =
+  'This member does not respond at its new address. Check the firewall, its --advertise, and that its certificate includes the address.';
+
+const TOO_MANY_LINES =
+  "The customer has had too many plans in this period, so this one's usage is on the line of an earlier plan.";
+const TOO_MANY_PERIODS = 'Lower `history`, or set the counter and change its zone or anchor less often.';
+
+export interface ClusterNodeOptions {
+  readonly settings: Settings;
+  readonly store: NodeStore;
+  /** Whether the store is down to its disk reserve. */
+  readonly isDiskFull?: () => boolean;
+  /** A random ID for this process. */
+  readonly boot: string;
+  readonly log: Log;
+  readonly trace: TraceFile | null;
+  /** See `ClusterClockOptions.shift`. */
+  readonly timeShift?: (() => number) | undefined;
+  /** Called when the store fails. Recovery requires a restart. */
+  readonly failed: (error: Error) => void;
+  /** Called when this node has been removed from the cluster and all its increments are committed. */
+  readonly left: () => void;
+  /** The address that the server is bound to, with its actual port. */
+  readonly listening: () => ListenAddress;
+  readonly createLinks: (listener: LinksListener) => Links;
+}
+
+export class ClusterNode {
+  readonly links: Links;
+  readonly admission: Admission;
+  readonly bootstrap: Bootstrap;
+  readonly cloneDetector: CloneDetector;
+  readonly reachability = new Reachability();
+  readonly clock: ClusterClock;
+  readonly #options: ClusterNodeOptions;
+  readonly #instance: Instance;
+  #membership: Membership | null = null;
+  #core: Core | null = null;
+  #failure: Error | null = null;
+  /** The last sequence number used by earlier cores in this process. */
+  #lastSequence = 0;
+  #endTrace = () => {};
+  #isStopping = false;
+  /** The other members whose hellos this process has admitted. */
+  readonly #heardFrom = new Set<Address>();
+  /** See `Minority`. Null until this node has heard from a majority, and 0 once it has had links to one. */
+  #connectedBy: number | null = null;
+  /** Whether this process has ever reported that it is ready. */
+  #wasReady = false;
+  /** Whether everything is durable and the store is about to close, so that its errors no longer matter. */
+  #hasSettled = false;
+  /** New addresses that peers have announced, and that are being verified. */
+  readonly #verifying = new Set<Address>();
+  readonly #peerLog: Log;
+
+  constructor(options: ClusterNodeOptions) {
+    this.#options = options;
+    this.#peerLog = throttled(options.log);
+    const { identity, incarnation } = options.store;
+    this.#instance = { identity, incarnation, boot: options.boot };
+    const clusterState = () => {
+      if (this.#membership === null) throw new Error('this node is not configured');
+      const { cluster, backup, configuration, stores, moves, drained, isRestored } = this.#membership;
+      return { cluster, backup, configuration, stores, moves, drained, isRestored };
+    };
+    this.cloneDetector = new CloneDetector({
+      links: () => this.links,
+      remembered: (peer) => this.#core?.instanceOf(peer) ?? this.#membership?.peers[peer] ?? null,
+      addressOf: (peer) => this.addressOf(peer),
+      cleared: (hello) => this.#isStopping || this.admission.check(hello),
+    });
+    this.admission = new Admission({
+      ...options,
+      instance: this.#instance,
+      durability: options.settings.durability,
+      membership: () => this.#membership,
+      version: () => this.version,
+      cloneDetector: this.cloneDetector,
+      removed: ({ from }) =>
+        void this.links.requestPeer(from, INVITATION_PATH, { json: { ...clusterState(), address: from } }),
+      moved: (hello) => void this.#moved(hello),
+      rejected: (reason) => this.#leave(reason),
+    });
+    this.bootstrap = new Bootstrap(this, options);
+    this.clock = this.#createClock();
+    this.links = options.createLinks({
+      up: (peer, hello) => {
+        this.reachability.changed(peer);
+        this.reachability.servesRedis(peer, hello.redis);
+        this.clock.peersChanged();
+        this.#core?.linkUp(peer, hello, hello.initialAddress, hello.supportedVersion);
+        this.cloneDetector.linkUp(hello);
+      },
+      down: (peer) => {
+        this.reachability.changed(peer);
+        this.clock.peersChanged();
+        this.#core?.linkDown(peer);
+      },
+      receive: (from, messages, acks) => this.#core?.receive(from, messages, acks),
+      receiveClock: (from, message) => this.clock.receive(from, message),
+      admit: (hello) => {
+        const rejection = this.admission.check(hello);
+        if (rejection === null) this.#heard(hello);
+        return rejection;
+      },
+      known: (address, id) => {
+        const name = this.#membership === null ? null : nameAt(this.#membership, address, id);
+        return name === null ? null : this.cloneDetector.known(name);
+      },
+      clusterState,
+      cloneChecked: (id) => this.cloneDetector.checked(id),
+      onQuery: (query) =>
+        query.type === 'cloneCheck'
+          ? this.cloneDetector.answerCheck(query)
+          : this.bootstrap.joinStatus(query.reservedBy),
+      invited: (invitation) => this.bootstrap.invited(invitation),
+    });
+  }
+
+  /** Null while this node is unconfigured or rejected. */
+  get core(): Core | null {
+    return this.#core;
+  }
+
+  get membership(): Membership | null {
+    return this.#membership;
+  }
+
+  get version(): ClusterVersion {
+    return this.#core?.version ?? this.#options.store.shared().acks.version;
+  }
+
+  get failure(): Error | null {
+    return this.#failure;
+  }
+
+  /** This node's ID, which is the identity of its store. */
+  get id(): NodeId {
+    return this.#options.store.identity;
+  }
+
+  /**
+   * Reasons why the cluster may never commit the increments that this node accepts without a majority. Usually empty.
+   */
+  get admissionWarnings(): string {
+    return this.#membership === null ? '' : admissionWarnings(this.#membership, this.links.helloResults);
+  }
+
+  /** Null if this node has no core. */
+  get readiness(): Readiness | null {
+    if (this.#isStopping) return { ready: false, reason: 'this node is stopping' };
+    if (this.#core === null) return null;
+    const readiness = readinessOf(this.#core, this.admissionWarnings);
+    if (!readiness.ready || this.#wasReady) return readiness;
+    // A rolling restart stops the next node as soon as this one is ready, and that may be the only one that it has a link to.
+    const awaited = this.#awaitedPeers(this.#core);
+    this.#wasReady = awaited.length === 0;
+    return this.#wasReady
+      ? readiness
+      : { ready: false, reason: `this node is connecting to ${awaited.join(', ')}` };
+  }
+
+  /** The voters that have exchanged hellos with this node, but have no link to it yet. Empty unless it has just started. */
+  #awaitedPeers({ age, minTimeout, members }: Core): Address[] {
+    if (age >= Math.max(ISOLATION_GRACE_TICKS, ticks(minTimeout))) return [];
+    return membersOf(members.membership)
+      .voters.map(({ address }) => address)
+      .filter((address) => this.#heardFrom.has(address) && !this.links.hasDirectLink(address));
+  }
+
+  /** Whether this node knows that a majority is running, and is still opening its first links. */
+  get isConnecting(): boolean {
+    return this.#core !== null && this.#core.age < (this.#connectedBy ?? 0);
+  }
+
+  get report(): ConfigReport {
+    return reportOf(this.#membership, this.#core, this.reachability, this.links);
+  }
+
+  reportOverload(): OverloadScope {
+    const { mesh } = this.links;
+    mesh.announceOverload();
+    return mesh.peersHaveRoom ? 'node' : 'cluster';
+  }
+
+  /** Call this every TICK_MS. */
+  tick(): void {
+    this.#core?.tick();
+    if (this.#connectedBy !== 0 && this.#core?.hasMajority) this.#connectedBy = 0;
+    this.links.tick();
+    this.clock.tick();
+    this.admission.claims.tick();
+  }
+
+  /** Rejoins the cluster if the store holds a configuration. Rejects if another process is running as this node. */
+  async resume(): Promise<void> {
+    const { membership } = this.#options.store;
+    this.#membership = membership;
+    if (membership === null || this.admission.rejection !== null) return;
+    if (membership.hasLeft) {
+      this.#left();
+      return;
+    }
+    const { self, address } = membership;
+    const answered = await this.greet(membership, addressesOf(membership));
+    // This node isn't listening yet, so the response came from another process. That may be a different node that now
+    // has this address.
+    const occupant = answered.includes(address) ? await this.links.identify([address]) : null;
+    if (occupant !== null && (occupant.get(address) ?? self) === self) {
+      throw new Error(
+        `another process is already running as ${address} with a copy of this data: stop one of them, and keep the original data`,
+      );
+    }
+    const { advertise = address } = this.#options.settings;
+    const hasStayed = advertise === address && isHere(address, this.#options.listening());
+    if (!hasStayed || this.admission.rejection !== null) return;
+    this.#join(membership);
+    this.links.postponeGossip(answered);
+  }
+
+  /**
+   * Determines this node's address and rejoins the cluster, if `resume` couldn't do so before the server was
+   * listening.
+   */
+  async locate(): Promise<void> {
+    const membership = this.#membership;
+    if (membership === null || this.#core !== null || membership.hasLeft) return;
+    const { log, settings, listening } = this.#options;
+    const { advertise = null } = settings;
+    const address = await locate(membership, {
+      advertise,
+      listen: listening(),
+      findSelf: (nodes) => this.links.whoAmI(nodes),
+      resolve: this.links.resolve,
+    });
+    if (this.admission.rejection !== null || this.#isStopping) return;
+    if (address !== membership.address) log('info', 'moved', { from: membership.address, to: address });
+    this.#join(relocated(membership, address, this.#instance.incarnation));
+  }
+
+  /** Sends a handshake with the given membership to each address. Resolves with the addresses that admit this node. */
+  greet(membership: Membership, addresses: readonly Address[]): Promise<readonly Address[]> {
+    return this.links.sendHellos(this.#settingsOf(membership), addresses);
+  }
+
+  /** Persists `membership` and restarts the core with it. Resolves with an error if the store fails. */
+  async replace(membership: Membership): Promise<Error | null> {
+    const previous = this.#core;
+    this.#core = null;
+    if (previous !== null) await new Promise<void>((resolve) => previous.settle(resolve));
+    previous?.abandon(LIST_CHANGED);
+    this.#lastSequence = previous?.lastSequence ?? this.#lastSequence;
+    const write = { counters: [], allPending: [], shared: null, membership };
+    const error = await new Promise<Error | null>((resolve) => this.#options.store.write(write, resolve));
+    if (error !== null) this.#fail(error);
+    // A peer may have rejected this node during the write.
+    else if (this.admission.rejection === null) this.#join(membership);
+    return error;
+  }
+
+  /** Takes this node out of service, because a reader has found damage in its store. */
+  storeDamaged(error: Error): void {
+    if (this.#failure !== null) return;
+    this.#core?.abandon(error);
+    this.#fail(error);
+  }
+
+  /** Fails the readiness check, so that load balancers stop sending requests. */
+  announceStop(): void {
+    this.#isStopping = true;
+  }
+
+  /** Closes the links, so that no new work arrives, and makes everything durable. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    await this.links.close();
+    const core = this.#core;
+    if (core !== null) await new Promise<void>((resolve) => core.settle(resolve));
+    this.#hasSettled = true;
+    this.#endTrace();
+  }
+
+  /** Messages for operators identify nodes by address, not by ID. */
+  addressOf(node: NodeId): Address {
+    return this.#membership === null ? node : (memberNamed(this.#membership, node)?.address ?? node);
+  }
+
+  #createClock(): ClusterClock {
+    const { log } = this.#options;
+    // The tests of an application that embeds a node may mock Date. The machine's clock was set when their process started.
+    const isDateMocked =
+      Date.now() < EARLIEST_WALL_CLOCK_MS &&
+      performance.timeOrigin >= EARLIEST_WALL_CLOCK_MS &&
+      this.#options.timeShift !== undefined;
+    return new ClusterClock({
+      wall: () => Math.floor(Date.now()),
+      monotonic: () => performance.now(),
+      earliest: isDateMocked ? 0 : EARLIEST_WALL_CLOCK_MS,
+      shift: this.#options.timeShift,
+      self: () => this.id,
+      voters: () =>
+        this.#membership === null ? [] : membersOf(this.#membership).voters.map(({ name }) => name),
+      linked: () => this.links.alive(),
+      send: (to, message) => this.links.sendClock(to, message),
+      synchronized: () => this.#core?.clockSynchronized(),
+      failed: (reason) => log('warn', 'no cluster time', { reason, advice: NO_CLUSTER_TIME }),
+      jumped: (by) => {
+        const reason = `it moved ${by > 0 ? 'forward' : 'back'} by ${(Math.abs(by) / 1_000).toFixed(1)} s`;
+        log('warn', 'cluster time jumped', { reason, advice: TIME_JUMPED });
+      },
+      wrong: (offset) => {
+        const reason = `it is ${(Math.abs(offset) / 1_000).toFixed(1)} s ${offset > 0 ? 'ahead of' : 'behind'} cluster time`;
+        log('warn', 'clock is wrong', { reason, advice: WRONG_CLOCK });
+      },
+    });
+  }
+
+  #join(membership: Membership): void {
+    const { settings, store, trace } = this.#options;
+    const { self } = membership;
+    const nodes = membersOf(membership).voters.map(({ name }) => name);
+    const tracer = trace?.begin(self, membership.address, nodes, this.#instance.identity) ?? null;
+    const tracing = tracer === null ? undefined : new TraceRecorder(tracer, self);
+    this.#endTrace = () => tracer?.end();
+    const throttledLog = throttled(this.#options.log, { by: ['counter'] });
+    this.#connectedBy = null;
+    this.#core = new Core({
+      membership,
+      store: tracing?.store(store) ?? store,
+      transport: tracing?.transport(this.links) ?? this.links,
+      network: this.links.mesh,
+      tracing,
+      lastSequence: this.#lastSequence,
+      random: Math.random,
+      clock: this.clock,
+      schedule: nextTurn,
+      delay: (run) => setTimeout(run, GROUP_COMMIT_DELAY_MS),
+      // Without fsync, delaying a write gains nothing.
+      flushGroup: settings.durability === 'disk' ? GROUP_COMMIT_SIZE : Infinity,
+      minority: settings.minority,
+      connectedBy: () => this.#connectedBy ?? 0,
+      isAdmitted: () => this.admissionWarnings === '',
+      commitTimeout: settings.commitTimeout && ticks(settings.commitTimeout),
+      readTimeout: settings.readTimeout && ticks(settings.readTimeout),
+      priority: settings.priority,
+      maxEntries: settings.maxKeys,
+      maxRequests: MEMORY.requests,
+      isDiskFull: this.#options.isDiskFull,
+      entered: (changed) => this.#entered(changed, false),
+      left: () => this.#left(),
+      droppedPeriods: (counter, periods) =>
+        throttledLog('warn', 'closed periods dropped', { counter, periods, advice: TOO_MANY_PERIODS }),
+      sharedLine: (counter, plan) =>
+        throttledLog('warn', 'too many lines', { counter, plan, advice: TOO_MANY_LINES }),
+      failed: (error) => {
+        tracing?.failed(error);
+        this.#fail(error);
+      },
+    });
+    this.#entered(membership, true);
+    this.#expectLinks(membership);
+  }
+
+  /** A peer that starts after this node has missed its first hello, and sends its own before a link can open. */
+  #heard({ from, cluster }: Hello): void {
+    const membership = this.#membership;
+    if (membership === null || from === membership.address || this.#heardFrom.has(from)) return;
+    if (cluster !== clusterOf(membership.cluster) || !addressesOf(membership).includes(from)) return;
+    this.#heardFrom.add(from);
+    this.#expectLinks(membership);
+    // Until a peer has responded, this node rejects increments instead of letting them wait.
+    if (this.#core !== null && this.admissionWarnings !== '') void this.greet(membership, [from]);
+  }
+
+  /** Lets increments wait for this node's first links, as soon as a majority is known to be running. */
+  #expectLinks(membership: Membership): void {
+    if (this.#core === null || this.#connectedBy !== null) return;
+    const { voters } = membersOf(membership);
+    const isRunning = (address: Address) =>
+      address === membership.address ||
+      this.#heardFrom.has(address) ||
+      typeof this.links.helloResults.get(address) === 'string';
+    if (voters.filter(({ address }) => isRunning(address)).length >= majority(voters.length))
+      this.#connectedBy = this.#core.age + ISOLATION_GRACE_TICKS;
+  }
+
+  /** Updates the links and the clock after the membership has changed. */
+  #entered(membership: Membership, isFirst: boolean): void {
+    const { epoch } = membership.configuration;
+    const { voters } = membersOf(membership);
+    const isNewEpoch = isFirst || epoch !== this.#membership?.configuration.epoch;
+    this.#membership = membership;
+    const linkSettings = this.#settingsOf(membership);
+    this.links.configure(linkSettings);
+    this.clock.peersChanged();
+    this.reachability.servesRedis(membership.self, linkSettings.redis);
+    if (!isNewEpoch) return;
+    this.links.invite();
+    const nodes = voters.map(({ address }) => address).join(' ');
+    const { self: id, address: self } = membership;
+    this.#options.log('info', 'configured', { self, store: id, epoch, nodes });
+  }
+
+  #settingsOf(membership: Membership): LinkSettings {
+    const isVoter = (peer: Address) =>
+      membersOf(this.#membership ?? membership).voters.some(({ address }) => address === peer);
+    return { ...linkSettingsOf(membership, this.#instance, this.#options.settings), isVoter };
+  }
+
+  /** Verifies that the sender of a handshake is really at its new address, and if so, records the move. */
+  async #moved({ id, from, incarnation }: Hello): Promise<void> {
+    if (this.#verifying.has(from)) return;
+    this.#verifying.add(from);
+    const found = await this.links.identify([from]);
+    this.#verifying.delete(from);
+    if (found.get(from) !== id) {
+      this.#peerLog('warn', 'move not verified', { peer: from, store: id, advice: MOVE_NOT_VERIFIED });
+      return;
+    }
+    this.#options.log('info', 'node moved', { peer: from, store: id });
+    this.#core?.members.moved(id, from, incarnation);
+  }
+
+  #left(): void {
+    const { store, log, left } = this.#options;
+    logAbandoned(store, this.id, log);
+    // The operator may still be waiting for this node's response to the change that removed it.
+    void this.bootstrap.idle.then(left);
+  }
+
+  /** Stops participating after the cluster has rejected this node. */
+  #leave(reason: string): void {
+    const core = this.#core;
+    this.#core = null;
+    this.#lastSequence = core?.lastSequence ?? this.#lastSequence;
+    core?.abandon(new Error(reason));
+    this.links.leave('this node was rejected');
+    this.#endTrace();
+  }
+
+  /** Stops permanently, because this node's in-memory state is ahead of its disk. */
+  #fail(error: Error): void {
+    this.#failure = error;
+    if (this.#hasSettled) return;
+    this.#options.log('error', 'store failed', { reason: explain(error) });
+    void this.links.close();
+    this.#options.failed(error);
+  }
+}

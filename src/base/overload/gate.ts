@@ -1,0 +1,237 @@
+/**
+ * Admission control for all protocols (docs/how-it-works.md, "Overload"). A request can't be called back once it has started, so
+ * the node keeps little in flight, and the rest waits here, where rejecting it changes nothing. As in CoDel (Nichols and Jacobson,
+ * ACM Queue 10(5), 2012), a queue that drains is tolerated. spec/base/overload has a scenario that needs each rule.
+ */
+import type { Socket } from 'node:net';
+import { MAX_PIPELINED, REQUEST_TIMEOUT_MS } from '../limits.ts';
+import { MEMORY } from '../runtime/memory.ts';
+import type { Holder } from './pool.ts';
+import { ACCEPTS } from './turns.ts';
+
+/** How long the work in flight should take. With more, every pause makes clients time out. With less, batches get too small. */
+const TARGET_MS = 70;
+/** How often the window and the wait are adjusted. */
+const PERIOD_MS = 100;
+/** The usual minimum lets a burst start at once, but is more than a slow node can finish in time. */
+const MIN_WINDOW = { usual: MAX_PIPELINED, overloaded: 16 };
+/** How long a single request may wait, and how long that takes to double again after losses have shortened it. */
+const WAIT_MS = { max: 1_000, min: 30, doubling: 10_000 };
+/** The age at which a backlog of connections is closed in a reconnect storm. */
+const STALE_BACKLOG_MS = 200;
+/** A request with more operations than this is bulk work. */
+export const MAX_SINGLE_COST = 64;
+
+/** A connection, or a call of gRPC. */
+type Caller = Pick<Socket, 'destroyed' | 'readableEnded'> | { readonly isAbandoned: boolean };
+
+/** A client that closes its connection looks like one that only half-closes it, until a write fails. */
+function hasLeft(caller: Caller): boolean {
+  return 'isAbandoned' in caller ? caller.isAbandoned : caller.destroyed || caller.readableEnded;
+}
+
+export interface Conditions {
+  /** Whether the node has a majority, and its event loop or a peer's is busy. If not, requests wait for a disk or a timeout. */
+  readonly isCpuBound: boolean;
+  /** The milliseconds that the distance between the nodes explains. */
+  readonly travelMs: number;
+  /** The operations in flight that take no time from others, because they wait at the turnstile or for the slow script thread. */
+  readonly parked: number;
+}
+
+/** Each token has a queue of each kind. Only single requests have callers that are in a hurry. */
+export type QueueKind = 'single' | 'pipeline' | 'bulk';
+
+interface Queue {
+  readonly kind: QueueKind;
+  /** Oldest first. */
+  readonly waiting: Ticket[];
+  /** Its operations in flight. */
+  running: number;
+  /** The turns that it has had since it last started a request. */
+  turns: number;
+}
+
+/** One request's place. Pass it to `leave` in any state. */
+export interface Ticket {
+  state: 'waiting' | 'granted' | 'shed' | 'ended';
+  readonly queue: Queue;
+  readonly caller: Caller;
+  readonly cost: number;
+  since: number;
+  readonly decided: () => void;
+}
+
+const DEFAULTS = {
+  /** One token's share of the limit on waiting requests, which would otherwise reject only some operations of a request. */
+  ceiling: MEMORY.requests / 2,
+  now: () => performance.now(),
+  defer: (run: () => void) => queueMicrotask(run),
+  accepts: ACCEPTS,
+};
+
+export class Gate {
+  readonly #options: typeof DEFAULTS;
+  /** Requests start while fewer operations than this are in flight. */
+  #window = MIN_WINDOW.usual;
+  #waitMs = WAIT_MS.max;
+  /** When a request was last shed or lost. */
+  #failedAt = 0;
+  /** In operations. */
+  #running = 0;
+  /** In requests. */
+  #waiting = 0;
+  #period = { start: 0, finished: 0, peak: 0, parked: 0 };
+  readonly #queues = new WeakMap<Holder, Partial<Record<QueueKind, Queue>>>();
+  /** The queues that aren't empty. The first has the next turn. */
+  readonly #rotation: Queue[] = [];
+  #isScheduled = false;
+
+  constructor(options: Partial<typeof DEFAULTS> = {}) {
+    this.#options = { ...DEFAULTS, ...options };
+  }
+
+  /** Whether a request of `cost` operations would start at once, whatever its queue. */
+  hasRoom(cost = 1): boolean {
+    return this.#waiting === 0 && this.#fits(cost) && !this.#crowdsOut(this.#running);
+  }
+
+  /** `cost` is the number of operations. Only a ticket that is returned as `waiting` gets a call of `decided`, which must not throw. */
+  enter(holder: Holder, kind: QueueKind, cost: number, caller: Caller, decided: () => void): Ticket {
+    const { ceiling, now } = this.#options;
+    const queue = this.#queueOf(holder, kind);
+    const ticket: Ticket = { state: 'waiting', queue, caller, cost, since: 0, decided };
+    if (this.hasRoom(cost)) this.#grant(ticket);
+    else if (this.#waiting >= ceiling && this.#exceedsShare(queue, ceiling)) this.#shed(ticket);
+    else {
+      ticket.since = now();
+      this.#waiting += 1;
+      if (queue.waiting.push(ticket) === 1) this.#rotation.push(queue);
+      this.#schedule();
+    }
+    return ticket;
+  }
+
+  leave(ticket: Ticket): void {
+    const { state, queue, cost, caller } = ticket;
+    ticket.state = 'ended';
+    if (state === 'waiting') this.#remove(ticket);
+    if (state !== 'granted') return;
+    this.#running -= cost;
+    queue.running -= cost;
+    this.#period.finished += cost;
+    if (queue.kind === 'single' && hasLeft(caller)) this.#lose(queue);
+    this.#schedule();
+  }
+
+  /** Call this every TICK_MS. `measure` is called once per period. */
+  tick(measure: () => Conditions): void {
+    const now = this.#options.now();
+    if (now - this.#period.start >= PERIOD_MS) this.#adjust(now, measure());
+    for (const { waiting } of [...this.#rotation])
+      for (let oldest = waiting[0]; oldest && this.#expires(oldest, now); oldest = waiting[0]) {
+        this.#remove(oldest);
+        this.#shed(oldest);
+        oldest.decided();
+      }
+    this.#schedule();
+  }
+
+  #adjust(now: number, { isCpuBound, travelMs, parked }: Conditions): void {
+    const { start, finished, peak } = this.#period;
+    // Connections that wait to be accepted can't even get a 503 until the node has time for them.
+    const isAccepting = this.#options.accepts.backlogAge() >= PERIOD_MS;
+    const measured = isAccepting ? 0 : (finished * (TARGET_MS + travelMs)) / (now - start);
+    // A disk or a link serves more requests in the same time.
+    const spare = isCpuBound ? 0 : 2 * Math.min(this.#window, peak - parked);
+    const floor = this.#waitMs < WAIT_MS.max / 4 ? MIN_WINDOW.overloaded : MIN_WINDOW.usual;
+    this.#window = Math.max((this.#window + measured) / 2, spare, floor);
+    const grown = Math.min(WAIT_MS.max, this.#waitMs * 2 ** ((now - start) / WAIT_MS.doubling));
+    this.#waitMs = now - this.#failedAt >= WAIT_MS.max ? WAIT_MS.max : grown;
+    this.#period = { start: now, finished: 0, peak: this.#running, parked };
+  }
+
+  #expires({ queue, since, caller }: Ticket, now: number): boolean {
+    if (queue.kind !== 'single') return now - since >= REQUEST_TIMEOUT_MS;
+    const isLost = now - since >= (hasLeft(caller) ? WAIT_MS.min : WAIT_MS.max);
+    if (isLost) this.#lose(queue);
+    return isLost || (now - since >= this.#waitMs && this.#exceedsShare(queue, this.#window / 2));
+  }
+
+  /** A request has waited in vain, which is what tells an overload from a burst, a pause or a cold start. */
+  #lose(queue: Queue): void {
+    // The longer queues are the overload, and a token's impatience must not cost another its requests.
+    if (!this.#exceedsShare(queue, this.#waiting)) return;
+    // Callers that still leave must be waiting to be accepted. Each comes back on a new connection, behind the dead ones.
+    if (this.#waitMs < 2 * WAIT_MS.min) this.#options.accepts.drop(STALE_BACKLOG_MS);
+    this.#failedAt = this.#options.now();
+    this.#waitMs = Math.max(WAIT_MS.min, this.#waitMs / 2);
+  }
+
+  /** Requests start in a microtask, because the engine may be in the middle of delivering results. */
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting === 0 || !this.#fits(1)) return;
+    this.#isScheduled = true;
+    this.#options.defer(this.#advance);
+  }
+
+  /** A request needs a turn for each of its operations. Nothing passes it after that, so it can't starve. */
+  readonly #advance = (): void => {
+    const rotation = this.#rotation;
+    this.#isScheduled = false;
+    for (let skipped = 0; skipped < rotation.length && this.#fits(1); ) {
+      const queue = rotation[0] as Queue;
+      const ticket = queue.waiting[0] as Ticket;
+      skipped = this.#crowdsOut(queue.running) ? skipped + 1 : 0;
+      const isDue = skipped === 0 && ++queue.turns >= ticket.cost;
+      if (isDue && !this.#fits(ticket.cost)) return;
+      rotation.push(rotation.shift() as Queue);
+      if (!isDue) continue;
+      queue.turns = 0;
+      this.#remove(ticket);
+      this.#grant(ticket);
+      ticket.decided();
+    }
+  };
+
+  #fits(cost: number): boolean {
+    const isOpen = this.#running - this.#period.parked < this.#window;
+    return this.#running === 0 || (isOpen && this.#running + cost <= this.#options.ceiling);
+  }
+
+  /** A queue stops at three quarters of the room that the others leave, so that its slow requests can't lock them out. */
+  #crowdsOut(running: number): boolean {
+    return running > 3 * (this.#options.ceiling - this.#running);
+  }
+
+  #exceedsShare({ waiting }: Queue, total: number): boolean {
+    return waiting.length * this.#rotation.length >= total;
+  }
+
+  #grant(ticket: Ticket): void {
+    ticket.state = 'granted';
+    ticket.queue.running += ticket.cost;
+    this.#running += ticket.cost;
+    this.#period.peak = Math.max(this.#period.peak, this.#running);
+  }
+
+  #shed(ticket: Ticket): void {
+    ticket.state = 'shed';
+    this.#failedAt = this.#options.now();
+  }
+
+  #remove(ticket: Ticket): void {
+    const { waiting } = ticket.queue;
+    if (waiting[0] === ticket) waiting.shift();
+    else waiting.splice(waiting.indexOf(ticket), 1);
+    this.#waiting -= 1;
+    if (waiting.length === 0) this.#rotation.splice(this.#rotation.lastIndexOf(ticket.queue), 1);
+  }
+
+  #queueOf(holder: Holder, kind: QueueKind): Queue {
+    const queues = this.#queues.get(holder) ?? {};
+    if (queues[kind] === undefined) this.#queues.set(holder, queues);
+    queues[kind] ??= { kind, waiting: [], running: 0, turns: 0 };
+    return queues[kind];
+  }
+}

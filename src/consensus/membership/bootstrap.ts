@@ -1,0 +1,310 @@
+/** Configures this node, either from an operator's POST /config or from a configured node's invitation. */
+
+import { storeFailed, unavailable } from '../../service/api/reasons.ts';
+import type { ConfigRequest, ConfigResult } from '../../service/api/service.ts';
+import type { ListenAddress, Settings } from '../../service/settings.ts';
+import type { Address } from '../cluster/configuration.ts';
+import {
+  type ClusterState,
+  firstMembership,
+  invited,
+  isOwnCluster,
+  type Membership,
+  membersOf,
+  neverHadMajority,
+  REMOVED,
+} from '../cluster/membership.ts';
+import type { NodeId } from '../paxos/ballot.ts';
+import { LATEST_VERSION, OLDEST_VERSION } from '../register/version.ts';
+import type { NodeStore } from '../store/store.ts';
+import { FOREIGN, type LinkRejection } from '../transport/hello.ts';
+import type { Links } from '../transport/links.ts';
+import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
+import { type Admission, checkVersion, hasVotes } from './admission.ts';
+import type { LocalNode } from './members.ts';
+import { DECISION_TIMEOUT_MS, isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
+import { identify, sameNode } from './self-discovery.ts';
+
+const HAS_CONFIG: LinkRejection = { status: 200, reason: 'this node is already configured' };
+
+/** The node that is being configured. `ClusterNode` implements it. */
+interface Host {
+  readonly id: NodeId;
+  readonly core: LocalNode | null;
+  readonly membership: Membership | null;
+  readonly failure: Error | null;
+  readonly admission: Admission;
+  readonly links: Links;
+  locate(): Promise<void>;
+  greet(membership: Membership, addresses: readonly Address[]): Promise<unknown>;
+  replace(membership: Membership): Promise<Error | null>;
+}
+
+interface BootstrapOptions {
+  readonly settings: Settings;
+  readonly store: NodeStore;
+  /** The address that the server is bound to, with its actual port. */
+  readonly listening: () => ListenAddress;
+}
+
+export class Bootstrap {
+  readonly #node: Host;
+  readonly #store: NodeStore;
+  readonly #options: BootstrapOptions;
+  /** The tail of the request queue. Requests are handled one at a time. */
+  #last: Promise<unknown> = Promise.resolve();
+  /**
+   * The node that is about to add this one to its cluster. Until the reservation expires, this node won't bootstrap.
+   */
+  #reserved: { readonly by: Address; readonly until: number } | null = null;
+
+  constructor(node: Host, options: BootstrapOptions) {
+    this.#node = node;
+    this.#store = options.store;
+    this.#options = options;
+  }
+
+  /** Bootstraps a cluster with this node list, or changes the existing cluster's membership to match it. */
+  async configure(request: ConfigRequest): Promise<ConfigResult> {
+    const sorted = { ...request, addresses: [...request.addresses].sort() };
+    let outcome = await this.#enqueue(() => this.#configure(sorted, 'operator'));
+    const node = this.#node;
+    const { rejection } = node.admission;
+    // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
+    if (rejection !== null && outcome.type === 'conflict' && request.backup === undefined) {
+      outcome = await relay(node.links.requestPeer, rejection.by, sorted, outcome);
+      // To a node that can't reach this one, the list looks unchanged, with one member down.
+      if (outcome.type === 'configured' && !outcome.changed && node.admission.rejection !== null)
+        return unavailable(`${rejection.by} could not reach this node to readmit it; nothing was changed`);
+    }
+    return outcome.type === 'configured'
+      ? { ...outcome, self: node.membership?.address ?? outcome.self }
+      : outcome;
+  }
+
+  /** Determines this node's address. Configuration requests and invitations wait until that is done. */
+  locate(): Promise<void> {
+    return this.#enqueue(() => this.#node.locate());
+  }
+
+  /** Why this node isn't participating although it is configured and hasn't been rejected. Otherwise null. */
+  get inactiveReason(): string | null {
+    const { core, membership, admission } = this.#node;
+    if (core !== null || membership === null || admission.rejection !== null) return null;
+    if (membership.hasLeft) return `this node ${REMOVED}`;
+    return admission.wasRejectionCleared
+      ? null
+      : 'this node is starting and has not determined its address yet';
+  }
+
+  /** Resolves when all queued requests have completed. */
+  get idle(): Promise<unknown> {
+    return this.#last;
+  }
+
+  /** Handles a configuration sent by another node. This node may be joining, or may have missed a membership change. */
+  async invited(invitation: Invitation): Promise<LinkRejection> {
+    const { core, id } = this.#node;
+    if (core === null || !isOwnCluster(core.members.membership, invitation))
+      return this.#enqueue(() => this.#invited(invitation));
+    const { configuration, stores, moves, drained } = invitation;
+    if (configuration.epoch > core.members.membership.configuration.epoch)
+      core.receive(id, [{ type: 'configuration', configuration, stores, moves, drained }]);
+    return HAS_CONFIG;
+  }
+
+  /** Reports to the coordinator of a membership change whether this node can join its cluster. */
+  async joinStatus(reservedBy: Address | null): Promise<JoinStatus> {
+    const { core, admission } = this.#node;
+    const obstacle = this.#obstacle();
+    if (reservedBy !== null && obstacle === null) {
+      this.#reserved = { by: reservedBy, until: performance.now() + DECISION_TIMEOUT_MS };
+      if (core !== null) await admission.reserve(reservedBy);
+    }
+    const address = core?.members.membership.address ?? null;
+    const epoch = core?.members.membership.configuration.epoch ?? 0;
+    return {
+      address,
+      obstacle,
+      isOldCopy: admission.rejection?.isOldCopy === true,
+      epoch,
+      supportedVersion: LATEST_VERSION,
+    };
+  }
+
+  /**
+   * Why this store can't join another cluster, where its votes would be mistaken for that cluster's. Null if it can.
+   */
+  #obstacle(): string | null {
+    const { core, admission } = this.#node;
+    if (admission.rejection?.isOldCopy) return 'runs on an old copy of its data';
+    if (core !== null && !neverHadMajority(core.members.membership)) {
+      const nodes = membersOf(core.members.membership).voters.map(({ address }) => address);
+      return `belongs to another cluster (${nodes.join(', ')})`;
+    }
+    return hasVotes(this.#store) ? 'holds counters that were written outside this cluster' : null;
+  }
+
+  #enqueue<T>(act: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(act);
+    this.#last = result.catch(() => {});
+    return result;
+  }
+
+  async #configure(request: ConfigRequest, sender: 'operator' | 'peer'): Promise<ConfigResult> {
+    const node = this.#node;
+    const { addresses, backup } = request;
+    if (node.failure !== null) return unavailable(storeFailed(node.failure));
+    if (this.inactiveReason !== null) return unavailable(this.inactiveReason);
+    if (!this.#canBootstrap(request)) return this.#change(request);
+    const rejectedBy = node.admission.rejection === null ? [] : [node.admission.rejection.by];
+    await node.admission.begin(addresses);
+    if (node.admission.rejection !== null) return rejected(node);
+    const { settings, listening } = this.#options;
+    const identified = await identify(addresses, {
+      advertise: settings.advertise ?? null,
+      listen: listening(),
+      findSelf: (sorted) => node.links.whoAmI(sorted),
+    });
+    if (identified.type === 'unidentified') return identified;
+    const { self: address } = identified;
+    const membership = firstMembership(node.id, address, addresses, backup);
+    // If the peers remember a different store at this address, this node was wiped and must not bootstrap again.
+    const others = addresses.filter((other) => other !== address);
+    // A peer's list is already in effect, so rejecting it would only keep this node out.
+    const checked = sender === 'operator' ? others : [];
+    const [outdated, ids] = await Promise.all([
+      outdatedNode(node, checked),
+      node.links.identify(checked),
+      node.greet(membership, [...new Set([...others, ...rejectedBy])]),
+    ]);
+    if (node.admission.rejection !== null) return rejected(node);
+    const twice = listedTwice(new Map([[address, this.#store.identity], ...ids]));
+    if (twice !== null) return sameNode(twice);
+    const obstacle = outdated ?? foreignNode(node, others);
+    if (obstacle !== null) return { type: 'conflict', reason: obstacle };
+    if (this.#reserved !== null && performance.now() < this.#reserved.until) {
+      const reason = `${this.#reserved.by} is adding this node to its cluster; nothing was changed`;
+      return { type: 'conflict', reason, isTransient: true };
+    }
+    // Check again, because this node may have voted during the handshakes.
+    return this.#canBootstrap(request) ? this.#install(membership) : this.#change(request);
+  }
+
+  /**
+   * Whether this node may bootstrap with `addresses`. It may if it is unconfigured, or if it has never voted and
+   * never reached a majority of its previous list, so that nothing was committed with its help.
+   */
+  #canBootstrap({ addresses, backup }: ConfigRequest): boolean {
+    const { core } = this.#node;
+    if (core === null) return true;
+    const { membership } = core.members;
+    // Its pending increments would get into the restored cluster ahead of the backup.
+    if (backup !== undefined && backup !== membership.backup) return false;
+    return !isSame(membership.cluster, addresses) && neverHadMajority(membership) && !hasVotes(this.#store);
+  }
+
+  async #change(request: ConfigRequest): Promise<ConfigResult> {
+    const node = this.#node;
+    if (request.backup !== undefined) return repeatedRestore(node.membership as Membership, request.backup);
+    const reconfiguration = new Reconfiguration({
+      links: node.links,
+      greet: async (addresses) => {
+        if (node.membership !== null) await node.greet(node.membership, addresses);
+      },
+      core: () => node.core,
+    });
+    return reconfiguration.change(request);
+  }
+
+  async #invited({ address, from, ...state }: Invitation): Promise<LinkRejection> {
+    const node = this.#node;
+    const { epoch, voters } = state.configuration;
+    if (this.inactiveReason !== null) return HAS_CONFIG;
+    if (node.core !== null && (epoch === 1 || !neverHadMajority(node.core.members.membership)))
+      return HAS_CONFIG;
+    if (epoch > 1 && !voters.some(({ id }) => id === this.#store.identity)) {
+      if (from !== undefined) node.admission.checkListed(state, from, address);
+      return { status: 409, reason: `that configuration lists a different node at ${address}` };
+    }
+    const { rejection } = node.admission;
+    if (rejection?.isOldCopy) return { status: 409, reason: rejection.reason };
+    const obstacle = epoch === 1 || wasMember(node.membership, state) ? null : this.#obstacle();
+    if (obstacle !== null) return { status: 409, reason: `${address} ${obstacle}` };
+    if (epoch > 1) await node.admission.clearRejection();
+    const outcome =
+      epoch === 1
+        ? await this.#configure(
+            { addresses: state.cluster, forget: [], epoch: null, backup: state.backup },
+            'peer',
+          )
+        : await this.#install(invited(this.#store.identity, address, state));
+    if (outcome.type === 'configured') return { status: 200, reason: 'configured' };
+    return { status: outcome.type === 'unavailable' ? 503 : 409, reason: outcome.reason };
+  }
+
+  async #install(membership: Membership): Promise<ConfigResult> {
+    const node = this.#node;
+    const error = await node.replace(membership);
+    if (error !== null) return unavailable(storeFailed(error));
+    if (node.admission.rejection !== null) return rejected(node);
+    return { type: 'configured', self: membership.address, changed: true };
+  }
+}
+
+/** Why this node must not bootstrap: a listed node runs a release that it could never connect to. Null if none is known to. */
+async function outdatedNode({ links }: Host, addresses: readonly Address[]): Promise<string | null> {
+  const statuses = await Promise.all(addresses.map((address) => joinStatusOf(links, address, null)));
+  for (const [at, status] of statuses.entries()) {
+    const outdated = status && checkVersion(status.supportedVersion, OLDEST_VERSION);
+    if (outdated !== null) return `${addresses[at]} ${outdated}; nothing was changed`;
+  }
+  return null;
+}
+
+/** The response of a configured node to a request to create its cluster from `backup`. */
+function repeatedRestore(membership: Membership, backup: string): ConfigResult {
+  const { address: self } = membership;
+  if (membership.backup === backup) return { type: 'configured', self, changed: false };
+  const which = membership.backup === undefined ? '' : ', which was created from another backup';
+  const advice = 'A restore needs nodes with empty data directories: see docs/backup.md#restore';
+  return {
+    type: 'conflict',
+    reason: `${self} already belongs to a cluster${which}; nothing was changed. ${advice}`,
+  };
+}
+
+/** Two addresses that lead to the same node, or null. The second would be a member that never responds. */
+function listedTwice(ids: ReadonlyMap<Address, NodeId>): readonly Address[] | null {
+  const seen = new Map<NodeId, Address>();
+  for (const [address, id] of ids) {
+    const first = seen.get(id);
+    if (first !== undefined) return [first, address];
+    seen.set(id, address);
+  }
+  return null;
+}
+
+/** Whether this store's votes were cast in the cluster that `state` describes. */
+function wasMember(membership: Membership | null, state: ClusterState): boolean {
+  if (membership === null || !isOwnCluster(membership, state)) return false;
+  return (
+    membership.configuration.epoch > 1 ||
+    state.stores[membership.initialAddress]?.includes(membership.self) === true
+  );
+}
+
+function rejected({ admission }: Host): ConfigResult {
+  return { type: 'conflict', reason: admission.rejection?.reason ?? 'the cluster has rejected this node' };
+}
+
+/** Why this node must not bootstrap: a listed node already holds counters of another cluster. Null if none does. */
+function foreignNode({ links }: Host, addresses: readonly Address[]): string | null {
+  for (const address of addresses) {
+    const response = links.helloResults.get(address);
+    if (typeof response !== 'object' || response.status !== FOREIGN) continue;
+    const advice = `to add this node to that cluster, POST the new node list to ${address}; otherwise stop that node`;
+    return `${response.reason}; ${advice}; nothing was changed`;
+  }
+  return null;
+}

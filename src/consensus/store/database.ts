@@ -1,0 +1,75 @@
+/**
+ * Opens the store's LMDB file. We stay on lmdb-js 2, which has LMDB's own page allocator, because that of version 3 can fail
+ * valid commits and damage the file. See "The version of lmdb-js" in docs/internals/decisions.md.
+ */
+import { existsSync } from 'node:fs';
+import { type Key, open, type RootDatabase } from 'lmdb';
+import { isAddressSpaceLimited } from '../../base/runtime/ulimit.ts';
+import { DueIndex } from './due-index.ts';
+import { StoreError } from './errors.ts';
+import type { OnDamage } from './lmdb-format.ts';
+import { assertOpenable } from './preflight.ts';
+import { type Durability, MAX_ENTRY_KEY_BYTES } from './store.ts';
+import { Table } from './table.ts';
+import { Writer } from './writer.ts';
+
+export type Database = Readonly<ReturnType<typeof openDatabase>>;
+
+/**
+ * The address space (not memory) reserved for the data file. lmdb-js doubles a map that is too small but keeps the old
+ * one, and a page read through several maps counts several times toward RSS. Under an address space limit, the map
+ * starts at the size of the file instead.
+ */
+const MAP_BYTES = 2 ** 34;
+
+interface DatabaseOptions {
+  /** Opens the file read-only through this symlink, so that LMDB puts its lock file next to the link. */
+  readonly readOnlyLink?: string | null;
+  readonly onDamage?: OnDamage | undefined;
+}
+
+export function openDatabase(
+  file: string,
+  durability: Durability,
+  { readOnlyLink = null, onDamage }: DatabaseOptions = {},
+) {
+  // If a table's name is damaged, an empty table must not take its place.
+  const isNew = !existsSync(file);
+  assertOpenable(readOnlyLink ?? file, readOnlyLink !== null);
+  let root: RootDatabase<Buffer, Key> | null = null;
+  try {
+    const encoding = 'binary';
+    // With overlappingSync, a transaction resolves before it is on disk, and the journal would reuse a file too early.
+    const options = {
+      encoding,
+      readOnly: readOnlyLink !== null,
+      overlappingSync: false,
+      // Otherwise a failed write also rejects a promise that no caller can catch.
+      eventTurnBatching: false,
+      // Read-ahead turns each page fault into a read of 128 kB or more, and pushes useful pages out of the cache.
+      ...{ noReadAhead: readOnlyLink === null },
+      noSync: durability === 'process',
+      ...(isAddressSpaceLimited() ? {} : { mapSize: MAP_BYTES }),
+    } as const;
+    root = open<Buffer, Key>(readOnlyLink ?? file, { ...options });
+    const writer = new Writer(root, file, options, onDamage);
+    const tableOf = (name: string, maxKeyBytes?: number) =>
+      new Table({ file, name, onDamage }, root as RootDatabase, isNew, maxKeyBytes);
+    const registers = tableOf('registers');
+    const entries = tableOf('entries', MAX_ENTRY_KEY_BYTES);
+    return {
+      root,
+      writer,
+      registers,
+      dueIndex: new DueIndex(root, writer, 'due', registers, isNew),
+      entries,
+      dueEntries: new DueIndex(root, writer, 'dueEntries', entries, isNew),
+      allPending: tableOf('allPending'),
+      /** A few records with fixed keys, which contents.ts defines. */
+      meta: tableOf('meta'),
+    };
+  } catch (cause) {
+    void root?.close();
+    throw new StoreError(`${file}: LMDB cannot open it`, { cause });
+  }
+}

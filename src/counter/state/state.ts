@@ -1,0 +1,552 @@
+/**
+ * The replicated state of a counter, and the two commands that change it (docs/internals/protocol.md, "State machine").
+ *
+ * The origin of a command is the node that received the requests in it. The state records the last batch of each origin
+ * until the origin acknowledges it, and acknowledged batches are ignored. A batch is therefore applied at most once,
+ * however often it is sent, forwarded or proposed.
+ */
+
+import { MAX_CLOSED_PERIODS, MAX_LIMITS, MAX_LINES, PURGE_DELAY_MS } from '../../base/limits.ts';
+import { compareVotes, type NodeId, type VoteId } from '../../consensus/paxos/ballot.ts';
+import type { Acknowledged } from '../../consensus/paxos/environment.ts';
+import { compareNumbers, type SequenceNumber } from '../../consensus/paxos/message.ts';
+import { type ClosedTimes, closedFor, currentOf } from '../../consensus/register/closed-time.ts';
+import { hashName } from '../../consensus/register/name-order.ts';
+import { NO_ENTRIES, type RecentEntries } from '../../consensus/register/recent-entries.ts';
+import { lacksLine } from '../accounts/account.ts';
+import { keptUntil, NO_EXPIRY } from '../accounts/credits.ts';
+import type { Authored } from '../entries/change.ts';
+import {
+  applyKeyed,
+  isFull,
+  type KeyContext,
+  type Keyed,
+  masked,
+  recorded,
+  VerdictWriter,
+} from '../entries/keys.ts';
+import { CLOCK_SET_BACK_MS, droppedAt, forgottenAt } from '../limits/meters.ts';
+import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
+import { withinMaxPeriods } from '../limits/usage.ts';
+import {
+  applyOperation,
+  assignmentAfter,
+  boundsIn,
+  changeBy,
+  isEntryOperation,
+  isRefund,
+  type KeyedOperation,
+  kindOf,
+  mayAssign,
+  type Operation,
+  setsExpiry,
+} from '../operation.ts';
+import {
+  hasTimes,
+  idleAt,
+  isTooLarge,
+  keepsHistory,
+  NOTHING,
+  summaryOf,
+  TOO_LARGE,
+  ttlFrom,
+  type Value,
+  valueAt,
+  visibleValue,
+  withEndsUntil,
+} from '../value.ts';
+import { ignoresSealed, type SealedValue, unsealed, withOldPeriodsSealed } from './sealed.ts';
+
+/** The space that totals with more than MAX_OPERATION_DIGITS digits may take in a state. */
+const MAX_LONG_TOTALS_BYTES = 10_540;
+/** Proposers ignore an operation with a key this long after its origin received it. It must be below MIN_RETENTION_MS. */
+export const KEYED_COMMAND_TIMEOUT_MS = 60_000;
+/** The space that verdicts on operations with a key may take in a state: for one batch, and for all. */
+export const MAX_BATCH_VERDICTS_BYTES = 3_000;
+export const MAX_VERDICTS_BYTES = 8_000;
+
+/** Identifies a batch within its origin. One sequence covers all counters. */
+export type BatchNumber = SequenceNumber;
+
+/** Plain increments, added up. A sum can't be rejected, so its origin may acknowledge it with 202 before it is applied. */
+export interface SumBatch {
+  readonly type: 'sum';
+  readonly origin: NodeId;
+  readonly number: BatchNumber;
+  readonly amount: bigint;
+}
+
+/** Operations that are applied in one vote: first all those without a key, in order, and then those with one. */
+export interface OperationBatch {
+  readonly type: 'ops';
+  readonly origin: NodeId;
+  readonly number: BatchNumber;
+  readonly operations: readonly (Operation & Authored)[];
+  /** At most KEYS_PER_BATCH. A proposer applies as many as it can, and the origin submits the rest again. */
+  readonly keyed: readonly KeyedOperation[];
+  /** The origin's time when it received the first of `keyed`, or an earlier `Key.startedAt`, or 0 if there are none. */
+  readonly time: number;
+  /** The assignment that the origin resolved a policy against, if it did. With any other, the batch is skipped. */
+  readonly assumed?: Assignment;
+  /** With `assumed`, if an operation has a guard: whether the counter must have history. */
+  readonly assumesHistory?: boolean;
+  /** With `assumed`, if that has an `until`: the `since` and the `until` of the plan. At any other time, the batch is skipped. */
+  readonly valid?: readonly [since: number, until: number];
+}
+
+export type Command = SumBatch | OperationBatch;
+
+/** An origin's last applied sum, and the total just after it. */
+export interface Counted {
+  readonly number: BatchNumber;
+  readonly total: bigint;
+}
+
+/** An immutable map from each origin to its last applied sum. It uses two arrays, which copy faster than a small Map. */
+export class Origins implements Iterable<readonly [NodeId, Counted]> {
+  readonly nodes: readonly NodeId[];
+  readonly counted: readonly Counted[];
+
+  /** `counted[i]` belongs to `nodes[i]`. Each node appears once. */
+  constructor(nodes: readonly NodeId[] = [], counted: readonly Counted[] = []) {
+    this.nodes = nodes;
+    this.counted = counted;
+  }
+
+  get size(): number {
+    return this.nodes.length;
+  }
+
+  get(origin: NodeId): Counted | undefined {
+    const at = this.nodes.indexOf(origin);
+    return at < 0 ? undefined : this.counted[at];
+  }
+
+  /** Returns a copy in which `counted` is the last sum of `origin`. */
+  with(origin: NodeId, counted: Counted): Origins {
+    const at = this.nodes.indexOf(origin);
+    return at < 0
+      ? new Origins([...this.nodes, origin], [...this.counted, counted])
+      : new Origins(this.nodes, this.counted.with(at, counted));
+  }
+
+  forEach(visit: (counted: Counted, origin: NodeId) => void): void {
+    this.counted.forEach((counted, at) => {
+      visit(counted, this.nodes[at] as NodeId);
+    });
+  }
+
+  *[Symbol.iterator](): Generator<readonly [NodeId, Counted]> {
+    for (const [at, counted] of this.counted.entries()) yield [this.nodes[at] as NodeId, counted];
+  }
+}
+
+/** An origin's last applied batch of operations. */
+export interface AppliedBatch {
+  readonly origin: NodeId;
+  readonly number: BatchNumber;
+  /** The value just before the batch, from which the origin recomputes the results of the operations without a key. */
+  readonly before: Value;
+  /** The proposer's cluster time when it applied the batch. For one that is skipped, it is its `planTime`. */
+  readonly time: number;
+  /** The encoded verdicts on the first operations with a key. The others had to wait, or their verdicts were dropped. */
+  readonly verdicts: string;
+  /** Set if nothing was applied, because the batch assumed another assignment, history or time, or its activity has to wait. */
+  readonly isSkipped?: true;
+}
+
+/** The stored value, which may have expired since it was written, and what is needed to detect duplicates. */
+export interface CounterState extends SealedValue {
+  readonly origins: Origins;
+  /** One per origin, oldest first. */
+  readonly batches: readonly AppliedBatch[];
+  readonly entries: RecentEntries;
+  /** It is not part of the value, so it survives a set, a delete and an expiry. */
+  readonly assignment: Assignment;
+  /** The era in which the value was last written, or 0 if it doesn't depend on the time. */
+  readonly era: number;
+}
+
+export const NO_ORIGINS = new Origins();
+
+/** Builds every state, so that they all have the same hidden class in V8. */
+export function stateOf(
+  { total, exists, ttl, meters, holds, account, sealed }: SealedValue,
+  origins: Origins,
+  entries: RecentEntries,
+  batches: readonly AppliedBatch[],
+  assignment = NO_ASSIGNMENT,
+  era = 0,
+): CounterState {
+  return { total, exists, ttl, meters, holds, account, sealed, origins, entries, batches, assignment, era };
+}
+
+/** The state of a counter that was never written, or that was purged. */
+export const zero = stateOf(NOTHING, NO_ORIGINS, NO_ENTRIES, []);
+
+/** Returns `state` itself if it has these entries already. */
+export function withEntries(state: CounterState, entries: RecentEntries): CounterState {
+  return entries === state.entries
+    ? state
+    : stateOf(state, state.origins, entries, state.batches, state.assignment, state.era);
+}
+
+/** Whether `state` includes the sum with this number from `origin`. */
+export function counts(state: CounterState, origin: NodeId, number: BatchNumber): boolean {
+  const last = state.origins.get(origin);
+  return last !== undefined && compareNumbers(number, last.number) <= 0;
+}
+
+/** Whether `command` can no longer change `state`, because it or a later batch from its origin was applied. */
+export function includes(state: CounterState, command: Command): boolean {
+  if (command.type === 'sum') return counts(state, command.origin, command.number);
+  const last = lastAppliedBatch(state, command.origin);
+  return last !== undefined && compareNumbers(command.number, last.number) <= 0;
+}
+
+/** Applies `command` at the Unix time `context.now`. Returns `state` itself if it already includes the command. */
+export function apply(state: CounterState, command: Command, context: KeyContext): CounterState {
+  if (includes(state, command)) return state;
+  const { sealed } = state;
+  if (sealed !== undefined) {
+    const next = applyUnsealed(state, command, context);
+    // Nothing else refers to `next` yet.
+    if (ignoresSealed(state, next, context.now)) return Object.assign(next, { sealed });
+  }
+  return withOldPeriodsSealed(applyUnsealed(unsealed(state), command, context));
+}
+
+/** Applies a command that `state` doesn't include, as if it had no sealed periods. */
+export function applyUnsealed(state: CounterState, command: Command, context: KeyContext): CounterState {
+  let next =
+    command.type === 'sum' ? applySum(state, command, context) : applyOperations(state, command, context);
+  if (next.meters.length > MAX_CLOSED_PERIODS) next = withoutExcessPeriods(next, context);
+  return isTooLarge(next.total) || isTooLarge(state.total) ? withoutLongTotals(next) : next;
+}
+
+function withoutExcessPeriods(state: CounterState, { counter, stored }: KeyContext): CounterState {
+  const value = withinMaxPeriods(state);
+  if (value === state) return state;
+  const dropped = state.meters.length - value.meters.length;
+  if (dropped > 0) stored.droppedPeriods?.(counter, dropped);
+  return stateOf(value, state.origins, state.entries, state.batches, state.assignment, state.era);
+}
+
+function currentValue(state: CounterState, { now, stored }: KeyContext): Value {
+  return valueAt(closedValue(state, stored.closed, now) ?? valueIn(state), now);
+}
+
+function eraOf(value: Value, { stored }: KeyContext): number {
+  return hasTimes(value) ? currentOf(stored.closed).era : 0;
+}
+
+/**
+ * What the closed time leaves of a state's value, for a clock that shows `now`. Null if it makes no difference, as is always
+ * the case unless that clock is behind it (docs/internals/protocol.md, "Closed time").
+ */
+export function closedValue(state: CounterState, closed: ClosedTimes, now: number): Value | null {
+  if (!hasTimes(state)) return null;
+  const time = closedFor(closed, state.era);
+  if (time <= now) return null;
+  if (visibleState(state, closed) !== state) return NOTHING;
+  const value = withEndsUntil(state, time);
+  return value === state ? null : value;
+}
+
+function applySum(
+  state: CounterState,
+  { origin, number, amount }: SumBatch,
+  context: KeyContext,
+): CounterState {
+  const time = context.now;
+  const { total: before, ttl, meters, holds, account } = currentValue(state, context);
+  const total = before + amount;
+  const value = { total, exists: true, ttl: ttlFrom(ttl, null, time), meters, holds, account };
+  return stateOf(
+    value,
+    state.origins.with(origin, { number, total }),
+    state.entries,
+    state.batches,
+    state.assignment,
+    eraOf(value, context),
+  );
+}
+
+/** The time that decides which plan applies. A proposer whose clock is behind still writes to the period that an earlier vote has reached. */
+function planTime({ meters }: Value, now: number): number {
+  let time = now;
+  for (const { history, from, ends } of meters) {
+    const reached = history?.status === 'ended' ? ends : from;
+    if (reached > time && reached <= now + CLOCK_SET_BACK_MS) time = reached;
+  }
+  return time;
+}
+
+function isOutdated(batch: OperationBatch, state: CounterState, value: Value, now: number): boolean {
+  const { assumed = state.assignment, assumesHistory, valid } = batch;
+  if (
+    assumed !== state.assignment ||
+    (assumesHistory !== undefined && assumesHistory !== keepsHistory(state))
+  )
+    return true;
+  return valid !== undefined && !(valid[0] <= planTime(value, now) && planTime(value, now) < valid[1]);
+}
+
+function skipped(state: CounterState, { origin, number }: OperationBatch, time: number): CounterState {
+  const record = { origin, number, before: NOTHING, time, verdicts: '', isSkipped: true } as const;
+  return stateOf(state, state.origins, state.entries, withBatch(state, record), state.assignment, state.era);
+}
+
+function applyOperations(state: CounterState, batch: OperationBatch, context: KeyContext): CounterState {
+  const { origin, number, operations } = batch;
+  const time = context.now;
+  let { entries, assignment } = state;
+  const initial = currentValue(state, context);
+  if (isOutdated(batch, state, initial, time)) return skipped(state, batch, planTime(initial, time));
+  let value = initial;
+  let reportsTotal = false;
+  for (const operation of operations) {
+    const result = applyOperation(value, operation, time);
+    const change = changeBy(operation, value, result, time);
+    if (operation.author !== undefined && change !== null) {
+      // Without a key, it can't wait on its own. It gets more space, so that a flood of keys can't hold off a block.
+      const logged = isFull(state.entries, context.stored, 2)
+        ? null
+        : recorded(entries, operation.author, change, context);
+      if (logged === null) return skipped(state, batch, planTime(initial, time));
+      entries = logged;
+    }
+    value = result.value;
+    assignment = assignmentAfter(assignment, operation, result);
+    reportsTotal ||= result.type !== 'too large';
+  }
+  let verdicts = '';
+  if (batch.keyed.length > 0)
+    ({ value, entries, assignment, verdicts } = applyKeys({ value, entries, assignment }, batch, context));
+  reportSharedLine(value, batch, context);
+  const summary = operations.length === 0 ? NOTHING : summaryOf(initial, time);
+  const replayed =
+    initial.account && operations.some(isRefund) ? { ...summary, account: initial.account } : summary;
+  const before = reportsTotal || !isTooLarge(replayed.total) ? replayed : masked(replayed);
+  const applied = { origin, number, before, time, verdicts };
+  return stateOf(value, state.origins, entries, withBatch(state, applied), assignment, eraOf(value, context));
+}
+
+function reportSharedLine(
+  { meters }: Value,
+  { operations, keyed }: OperationBatch,
+  context: KeyContext,
+): void {
+  if (!meters.some(({ ledger }) => ledger?.lines.length === MAX_LINES)) return;
+  const billing = [...operations, ...keyed].map((one) => boundsIn(one)?.terms?.billing).find(Boolean);
+  if (billing && lacksLine(meters, billing)) context.stored.sharedLine?.(context.counter, billing.plan);
+}
+
+function withBatch({ batches }: CounterState, applied: AppliedBatch): AppliedBatch[] {
+  const { origin } = applied;
+  const isAlone = batches.every((other) => other.origin === origin);
+  return isAlone
+    ? [applied]
+    : withoutOldVerdicts([...batches.filter((other) => other.origin !== origin), applied]);
+}
+
+/** One for a hold's group and one for each of its meters, which are separate namespaces. */
+const TAGS_PER_OPERATION = MAX_LIMITS;
+
+const verdictWriter = new VerdictWriter();
+
+/** Stops at the first operation that has to wait, so that the operations with a key keep their order. */
+function applyKeys(
+  initial: Keyed & Pick<CounterState, 'assignment'>,
+  batch: OperationBatch,
+  context: KeyContext,
+) {
+  // After a long partition, the entry of an operation that was already applied may have expired.
+  const isStale = batch.time + KEYED_COMMAND_TIMEOUT_MS <= Math.max(context.now, context.stored.horizon);
+  let current: Keyed = initial;
+  let { assignment } = initial;
+  // Only holds and grants use tags, and hashing the batch's identity would slow down every keyed add.
+  let tag = batch.keyed.some(isEntryOperation) ? firstTagOf(batch) : 0;
+  verdictWriter.begin();
+  for (const operation of batch.keyed) {
+    if (verdictWriter.bytes >= MAX_BATCH_VERDICTS_BYTES || (isStale && operation.key.sequence === null))
+      break;
+    const applied = applyKeyed(
+      { value: current.value, entries: current.entries, assignment },
+      operation,
+      tag,
+      context,
+    );
+    if (applied === null) break;
+    const { verdict } = applied;
+    verdictWriter.add(verdict);
+    if (typeof verdict !== 'string' && !verdict.isReplay && mayAssign(operation))
+      assignment = assignmentAfter(assignment, operation, verdict.result);
+    current = applied;
+    tag += TAGS_PER_OPERATION;
+  }
+  return { value: current.value, entries: current.entries, assignment, verdicts: verdictWriter.finish() };
+}
+
+/**
+ * A 52-bit hash of the batch's identity, which is never reused, not even by a cluster that is restored from a backup. A
+ * counter would be shorter, but it would start over when the record is purged.
+ */
+function firstTagOf({ origin, number }: OperationBatch): number {
+  // `toFixed` keeps the string out of the old generation (findings/v8-keeps-the-strings-of-numbers.sh).
+  const name = `${number.sequence.toFixed()}/${origin}/${number.incarnation}`;
+  return 1 + hashName(name, 1) * 2 ** 22 + (hashName(name, 2) >>> 8);
+}
+
+/** Drops the verdicts of the oldest batches until the rest fit. Their origins can safely submit those operations again. */
+function withoutOldVerdicts(batches: AppliedBatch[]): AppliedBatch[] {
+  let bytes = 0;
+  for (let at = batches.length - 1; at >= 0; at -= 1) {
+    const batch = batches[at] as AppliedBatch;
+    bytes += batch.verdicts.length;
+    if (bytes > MAX_VERDICTS_BYTES && batch.verdicts !== '') batches[at] = { ...batch, verdicts: '' };
+  }
+  return batches;
+}
+
+/** Marks a batch's `before` that was dropped to save space. It is never a real value: a missing counter has the total 0. */
+const DROPPED: Value = { ...NOTHING, total: -1n };
+
+function isDropped({ exists, total }: Value): boolean {
+  return !exists && total === DROPPED.total;
+}
+
+/** Keeps a state with long totals within its size limit, by dropping the values that are saved with older batches. */
+function withoutLongTotals(state: CounterState): CounterState {
+  const { total, origins, entries, batches } = state;
+  const totals = [
+    total,
+    ...origins.counted.map((sum) => sum.total),
+    ...batches.map(({ before }) => before.total),
+  ];
+  const bytes = totals.reduce((sum, one) => sum + (isTooLarge(one) ? 3 + one.toString(16).length / 2 : 0), 0);
+  const oldest = batches
+    .slice(0, -1)
+    .find(({ before }) => isTooLarge(before.total) && before.total !== TOO_LARGE);
+  if (bytes <= MAX_LONG_TOTALS_BYTES || oldest === undefined) return state;
+  const smaller = batches.map((batch) => (batch === oldest ? { ...batch, before: DROPPED } : batch));
+  return withoutLongTotals(stateOf(state, origins, entries, smaller, state.assignment, state.era));
+}
+
+export function lastAppliedBatch({ batches }: CounterState, origin: NodeId): AppliedBatch | undefined {
+  for (const batch of batches) if (batch.origin === origin) return batch;
+  return undefined;
+}
+
+/** The record of `batch` in `state`, which determines its results. Null if it isn't applied yet, or its record is gone. */
+export function outcomeOf(state: CounterState, { origin, number }: OperationBatch): AppliedBatch | null {
+  const last = lastAppliedBatch(state, origin);
+  return last !== undefined && compareNumbers(last.number, number) === 0 && !isDropped(last.before)
+    ? last
+    : null;
+}
+
+/** Whether the counter has a TTL or a `window`, which may have expired. */
+export function hasTtl(state: CounterState | undefined): boolean {
+  return state !== undefined && state.ttl !== null;
+}
+
+/** Whether the counter has a TTL, a meter or a hold. */
+export function dependsOnTime(state: CounterState | undefined): boolean {
+  return state !== undefined && hasTimes(state);
+}
+
+/** Whether a wrong clock could make `command` start or end a window, a hold or an entry at the wrong time. */
+export function needsTime(state: CounterState, command: Command): boolean {
+  if (includes(state, command)) return false;
+  if (dependsOnTime(state)) return true;
+  return command.type === 'ops' && (command.operations.some(setsExpiry) || command.keyed.some(setsExpiry));
+}
+
+/**
+ * Whether the proposer must reserve the next vote for the origin of `command`. That is so if the command's first operation
+ * asks for it, and will be rejected because the counter has changed since its scripts ran.
+ */
+export function conflicts(state: CounterState, command: Command, time: number): boolean {
+  const first = command.type === 'ops' ? command.operations[0] : undefined;
+  if (first === undefined) return false;
+  const { optimistic } = kindOf(first);
+  return optimistic?.reserves(first) === true && optimistic.isOutdated(visibleValue(state, time), first);
+}
+
+/** A copy of the state's value without its sealed periods, which can be kept without keeping the whole state in memory. */
+export function valueIn({ total, exists, ttl, meters, holds, account }: CounterState): Value {
+  return account === undefined
+    ? { total, exists, ttl, meters, holds }
+    : { total, exists, ttl, meters, holds, account };
+}
+
+/** Empties a state that has ended by the closed time, for a local read. Its record may already be purged on other nodes. */
+export function visibleState(state: CounterState, closed: ClosedTimes): CounterState {
+  const isGone = hasTimes(state) && hasEnded(state, closedFor(closed, state.era) + PURGE_DELAY_MS);
+  return isGone ? stateOf(NOTHING, state.origins, state.entries, state.batches) : state;
+}
+
+/** Drops the batch records that their origins have acknowledged. Returns `state` itself if there are none. */
+export function compacted(state: CounterState, acks: Acknowledged): CounterState {
+  let { origins, batches } = state;
+  for (let at = origins.size - 1; at >= 0; at -= 1) {
+    const { nodes, counted } = origins;
+    if (acks.isAcknowledged(nodes[at] as NodeId, (counted[at] as Counted).number))
+      origins = new Origins(nodes.toSpliced(at, 1), counted.toSpliced(at, 1));
+  }
+  for (let at = batches.length - 1; at >= 0; at -= 1) {
+    const { origin, number } = batches[at] as AppliedBatch;
+    if (acks.isAcknowledged(origin, number)) batches = batches.toSpliced(at, 1);
+  }
+  const isSame = origins === state.origins && batches === state.batches;
+  return isSame ? state : stateOf(state, origins, state.entries, batches, state.assignment, state.era);
+}
+
+/** The Unix time in milliseconds from which `state` may be dead, or null if anything in it never expires. */
+export function deadAt(state: CounterState): number | null {
+  const { exists, ttl, holds } = state;
+  if (state.assignment !== NO_ASSIGNMENT) return null;
+  if (exists && ttl === null) return null;
+  if (!hasTimes(state)) return 0;
+  const creditsEnd = state.account === undefined ? 0 : keptUntil(state.account);
+  if (creditsEnd >= NO_EXPIRY) return null;
+  // Meters end with the TTL, but holds, history and credits outlive it.
+  let ends = ttl === null ? idleAt(state) : Math.max(ttl.ends, holds?.groups.at(-1)?.ends ?? 0);
+  for (const meter of state.meters) ends = Math.max(ends, droppedAt(meter));
+  return Math.max(Math.max(ends, creditsEnd) + PURGE_DELAY_MS, closedUntil(state));
+}
+
+/** Until when an expired counter keeps its record for the sake of closed meters, or 0. A fixed TTL resets all limits. */
+function closedUntil({ ttl, meters }: Value): number {
+  let time = 0;
+  if (ttl === null || ttl.kind !== undefined)
+    for (const meter of meters) time = Math.max(time, forgottenAt(meter));
+  return time === 0 ? 0 : time + PURGE_DELAY_MS;
+}
+
+/** Whether nothing has been left of the value for PURGE_DELAY_MS at `time`. */
+function hasEnded(state: CounterState, time: number): boolean {
+  return (deadAt(state) ?? Infinity) <= time;
+}
+
+/**
+ * Whether `state` is equivalent to the zero state, so that its record can be purged (docs/internals/protocol.md, "Purging").
+ * `time` is the cluster time, or 0 if it isn't known. A majority has the rows of all entries up to `evictionPoint`.
+ */
+export function isDead(
+  state: CounterState,
+  time: number,
+  acks: Acknowledged,
+  evictionPoint: VoteId | null,
+): boolean {
+  if (!hasEnded(state, time)) return false;
+  if (compareVotes(state.entries.runs.at(-1)?.stamp ?? null, evictionPoint) > 0) return false;
+  const { origins, batches } = compacted(state, acks);
+  return origins.size === 0 && batches.length === 0;
+}
+
+export interface CounterTypes {
+  readonly state: CounterState;
+  readonly command: Command;
+}

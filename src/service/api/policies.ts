@@ -1,0 +1,199 @@
+import { MAX_OPERATION_DIGITS } from '../../base/limits.ts';
+import type { Log } from '../../base/observe/log.ts';
+import { quote } from '../../base/observe/quote.ts';
+import { throttled } from '../../base/observe/throttle.ts';
+import { isProtected } from '../../counter/limits/guard.ts';
+import type { Plan, Policy } from '../../counter/limits/policy.ts';
+import {
+  type AnyOperation,
+  type BatchedOperation,
+  boundsIn,
+  dependsOnPlan,
+  hasActivity,
+  isEntryOperation,
+  isErase,
+  kindOf,
+  policyRuleOf,
+  rightFor,
+} from '../../counter/operation.ts';
+import { plainAdd } from '../../counter/ops/add.ts';
+import { isTooLarge } from '../../counter/value.ts';
+import { auditWrites, tokenOf } from './audit.ts';
+import { isWrite } from './creations.ts';
+import type {
+  AppliedReply,
+  Decided,
+  Execute,
+  LinearizableRead,
+  PartResult,
+  Principal,
+  Result,
+  Unavailable,
+  WriteRequest,
+} from './execute.ts';
+import { deniedCounter, withGuards } from './guards.ts';
+import { unavailable } from './reasons.ts';
+import type { NodeService, PolicyEvents } from './service.ts';
+
+type PolicySource = Pick<NodeService, 'policyOf'>;
+type GovernedWrite = Exclude<WriteRequest, { readonly type: 'sum' }>;
+
+const JUST_LOADED = unavailable("the counter's policy was loaded while this request was waiting; retry");
+const LOWERING = 'lower or reset the usage of';
+const PLAN_ADVICE = "Add the plan to this node's policy file, or assign another one with `quorate plan set`.";
+
+/** Wraps `execute` in the policies of `node`. A write without one passes through as it is. */
+export function withPolicies(
+  execute: Execute,
+  node: Pick<NodeService, 'policyOf' | 'policyMetrics' | 'peek'>,
+  log: Log = () => {},
+): Execute {
+  const throttledLog = throttled(log, { by: ['policy'] });
+  const isGoverned = (counter: string) => node.policyOf(counter) !== null;
+  return (request, done, principal) => {
+    if (!isWrite(request)) return execute(request, done);
+    const rewritten = governed(request, node);
+    const write =
+      (request.type === 'sum' ? null : withGuards(rewritten ?? request, isGoverned, principal)) ?? rewritten;
+    if (write === null) return execute(request, done);
+    const rejection = rewritten && rejectionOf(request, node, principal);
+    if (rejection !== null) return done(rejection);
+    execute(withAuthors(write, principal), (result) => {
+      const denied = deniedCounter(write, result);
+      if (denied !== null) return done(forbidden(principal as Principal, LOWERING, denied));
+      if (write.type === 'operations' && (rewritten !== null || wasProtected(write.counter, result, node)))
+        auditWrites(log, write, result, principal);
+      (done as (result: Result) => void)(
+        unknownPlanIn(write, result, node.policyMetrics, throttledLog) ?? result,
+      );
+    });
+  };
+}
+
+/** Names the token in each operation that can belong in the activity. Its route may have added a note. */
+function withAuthors(write: GovernedWrite, principal?: Principal): GovernedWrite {
+  if (write.type !== 'operations' || !write.operations.some(hasActivity)) return write;
+  const operations = write.operations.map((one) =>
+    hasActivity(one)
+      ? { ...one, author: { token: tokenOf(principal), note: one.author?.note ?? null } }
+      : one,
+  );
+  return { ...write, operations };
+}
+
+/** A read of a counter's limits, usage, plan or credits. No write under a policy gets a 202, so a majority knows them all. */
+export function accountRead(counter: string, node: PolicySource): LinearizableRead {
+  return { type: 'linearizable read', counter, all: false, isEager: node.policyOf(counter) !== null };
+}
+
+/** A write that has timed out was sent on the assumption that this node's state is current. */
+function wasProtected(counter: string, result: Result, node: Pick<NodeService, 'peek'>): boolean {
+  if (result.type === 'applied') return result.replies.some((reply) => reply.isProtected);
+  const local = result.type === 'unknown' ? node.peek(counter) : null;
+  return local !== null && isProtected({ ...local.value, ...local });
+}
+
+/** `request` as its counters' policies rewrite it, or null if it involves neither a policy nor an assignment. */
+export function governed(request: WriteRequest, node: PolicySource): GovernedWrite | null {
+  if (request.type === 'all or nothing') {
+    if (request.parts.every(({ name }) => node.policyOf(name) === null)) return null;
+    const parts = request.parts.map((part) => ({ ...part, policy: node.policyOf(part.name) ?? undefined }));
+    return { ...request, parts };
+  }
+  const { counter } = request;
+  const policy = node.policyOf(counter);
+  if (policy === null)
+    return request.type === 'operations' && request.operations.some(isAssign) ? request : null;
+  const operations = request.type === 'sum' ? [plainAdd(request.amount)] : request.operations;
+  return { type: 'operations', counter, operations: operations.map((one) => underPolicy(one, policy)) };
+}
+
+function isAssign(operation: AnyOperation): boolean {
+  return rightFor(operation) === 'assign';
+}
+
+function underPolicy(operation: BatchedOperation, policy: Policy): BatchedOperation {
+  if (boundsIn(operation) !== null) return { ...operation, policy };
+  const expiring = isEntryOperation(operation)
+    ? operation
+    : kindOf(operation).withPolicyExpiry(operation, policy.expiry);
+  return dependsOnPlan(operation) ? { ...expiring, policy } : expiring;
+}
+
+function rejectionOf(request: WriteRequest, node: PolicySource, principal?: Principal): Unavailable | null {
+  if (request.type === 'sum') {
+    const what = `amounts of more than ${MAX_OPERATION_DIGITS} digits`;
+    return isTooLarge(request.amount) ? policyConflict(request.counter, what) : null;
+  }
+  let rejection: Unavailable | null = null;
+  if (request.type === 'all or nothing') {
+    for (const { name, amount, expiry } of request.parts)
+      rejection ??= policyRejection(name, { ...plainAdd(amount), expiry }, node, principal);
+    return rejection;
+  }
+  for (const operation of request.operations) {
+    // A limit would admit or reject merged increments as a whole.
+    if ((request.merged ?? 1) > 1 && boundsIn(operation) !== null) return JUST_LOADED;
+    rejection ??= policyRejection(request.counter, operation, node, principal);
+  }
+  return rejection;
+}
+
+/** Why the policy of `counter` doesn't admit `operation` from `principal`, or null if it does or there is none. */
+export function policyRejection(
+  counter: string,
+  operation: AnyOperation,
+  node: PolicySource,
+  principal?: Principal,
+): Unavailable | null {
+  const rule = policyRuleOf(operation);
+  if (rule === 'allowed' || (node.policyOf(counter) === null && !isAssign(operation))) return null;
+  if (rule === 'conflict') return policyConflict(counter, 'window, TTL changes and scripts that write');
+  if (principal === undefined || principal.may('assign', counter)) return null;
+  const what = isErase(operation) ? 'erase' : isAssign(operation) ? 'change the plan of' : LOWERING;
+  return forbidden(principal, what, counter);
+}
+
+function forbidden(principal: Principal, what: string, counter: string): Unavailable {
+  const reason = `the token ${quote(principal.name)} needs the assign permission to ${what} ${quote(counter)}`;
+  return { type: 'unavailable', reason, policyError: 'forbidden' };
+}
+
+/** `what` is a noun phrase. */
+export function policyConflict(counter: string, what: string): Unavailable {
+  const reason = `${quote(counter)} has a policy, which rules out ${what}; this request changed nothing`;
+  return { type: 'unavailable', reason, policyError: 'policy-conflict' };
+}
+
+export function planUnknown(counter: string): Unavailable {
+  const reason = `the plan assigned to ${quote(counter)} is not in this node's policy file, or no longer combines with its subscription`;
+  return { type: 'unavailable', reason, policyError: 'plan-unknown' };
+}
+
+/** Counts and logs an unknown plan, and returns the error for it unless the request is a transaction with other results. */
+function unknownPlanIn(
+  request: GovernedWrite,
+  result: Result,
+  metrics: PolicyEvents,
+  log: Log,
+): Unavailable | null {
+  if (result.type !== 'applied' && result.type !== 'none') return null;
+  const replies: readonly (AppliedReply | PartResult)[] =
+    result.type === 'none' ? [result.cause] : result.replies;
+  const first = replies.find(hasUnknownPlan);
+  if (first === undefined) return null;
+  const counter = request.type === 'operations' ? request.counter : (first as PartResult).part.name;
+  metrics.unknownPlans += replies.filter(hasUnknownPlan).length;
+  logUnknownPlan(log, counter, first.resolved?.plan);
+  // The error invites a retry with the same key.
+  if (result.type === 'none' && result.isFinal) return null;
+  return replies.every(hasUnknownPlan) ? planUnknown(counter) : null;
+}
+
+export function logUnknownPlan(log: Log, counter: string, plan: Plan | undefined): void {
+  log('error', 'plan unknown', { counter, policy: plan?.policy, plan: plan?.name, advice: PLAN_ADVICE });
+}
+
+function hasUnknownPlan(reply: AppliedReply | PartResult): reply is Decided {
+  return 'result' in reply && reply.result.type === 'plan unknown';
+}

@@ -1,0 +1,203 @@
+/** Client permissions and allowances. Each protocol checks permissions before it calls `execute`, which checks `assign`. */
+
+import { MAX_CONCURRENT_LISTS, MAX_WATCHERS, RANKS, sharesOf, URGENT_HEADROOM } from '../../base/limits.ts';
+import { quote } from '../../base/observe/quote.ts';
+import { type Holder, Pool, type Rank } from '../../base/overload/pool.ts';
+import { MEMORY } from '../../base/runtime/memory.ts';
+import { compareNames } from '../../consensus/register/name-order.ts';
+import { isUrgent } from '../../counter/operation.ts';
+import { isWrite, withExistingKey } from '../api/creations.ts';
+import type { Execute, Request, Result, Unavailable } from '../api/execute.ts';
+import { overloaded, unavailable } from '../api/reasons.ts';
+import type { Api, NodeService, Watcher } from '../api/service.ts';
+import { type Allowance, Charges, CreationAllowances } from './allowances.ts';
+
+/** The fraction of --max-keys beyond which only tokens that may change plans get new keys, so that they can suspend a customer. */
+const UNRESERVED_KEYS = 0.99;
+
+export interface Permissions extends Allowance {
+  /** Prefixes of the counters that the client may read. The empty prefix matches all names. */
+  readonly read: readonly string[];
+  /** Prefixes of the counters that the client may write. The response reveals the value, even without `read`. */
+  readonly add: readonly string[];
+  /** Prefixes of the counters whose plan the client may change, and whose usage under a policy it may lower. */
+  readonly assign?: readonly string[] | undefined;
+  /** Allows everything, including imports and membership changes. */
+  readonly admin: boolean;
+}
+
+/** What the tokens of one node share, across protocols. A node without tokens enforces only the totals. */
+export class Pools {
+  readonly requests = new Pool('concurrent requests', sharesOf(MEMORY.requests));
+  /** For urgent operations that don't fit in `requests`. */
+  readonly urgent = new Pool('urgent requests', sharesOf(URGENT_HEADROOM * MEMORY.requests));
+  readonly watches = new Pool('event streams', sharesOf(MAX_WATCHERS));
+  readonly entryLists = new Pool(
+    'concurrent lists of holds, grants and activity',
+    sharesOf(MAX_CONCURRENT_LISTS),
+  );
+}
+
+/** All callers that use the same token, or all callers if the node has no tokens. */
+export class Client implements Holder {
+  /** The name of the token. */
+  readonly name: string;
+  /** Null once the token is revoked. Permissions can change while connections and streams are using this client. */
+  permissions: Permissions | null;
+  /** It depends on the other tokens, so a reload can change it. */
+  rank: Rank = RANKS.global;
+  readonly #pools: Pools;
+  readonly #shadows = new Charges();
+  readonly #creations = new CreationAllowances((limit) => ({
+    ...this.#exceeded(limit),
+    isOverAllowance: true,
+  }));
+
+  constructor(name: string, permissions: Permissions, pools = new Pools()) {
+    this.#pools = pools;
+    this.name = name;
+    this.permissions = permissions;
+  }
+
+  /** `names` is a counter name, or the common prefix of all requested names. */
+  may(right: 'read' | 'add' | 'assign' | 'admin', names: string): boolean {
+    const { permissions } = this;
+    if (permissions === null) return false;
+    return (
+      permissions.admin ||
+      (right !== 'admin' && permissions[right]?.some((prefix) => names.startsWith(prefix)) === true)
+    );
+  }
+
+  /** The prefixes of all names that the client may read, in byte order. None of them starts with another. */
+  readablePrefixes(): string[] {
+    if (this.may('read', '')) return [''];
+    return outermost(this.permissions?.read ?? []);
+  }
+
+  /** Whether the client may read or write any counter at all. */
+  get hasCounters(): boolean {
+    const { permissions } = this;
+    return (
+      permissions !== null && (permissions.admin || permissions.read.length + permissions.add.length > 0)
+    );
+  }
+
+  /** Counts `count` more requests as in flight until they are released, or returns the rejection if that is too many. */
+  acquire(count: number): Unavailable | null {
+    return this === anonymous ? null : this.take(this.#pools.requests, count);
+  }
+
+  release(count: number): void {
+    if (this !== anonymous) this.#pools.requests.release(this, count);
+  }
+
+  /** Takes `count` units of `pool`, or returns the rejection. */
+  take(pool: Pool, count = 1): Unavailable | null {
+    const refusal = pool.acquire(this, count);
+    return refusal && (pool === this.#pools.requests ? overloaded : unavailable)(refusal.reason);
+  }
+
+  /** Wraps `execute` in this token's allowances, so that its clients cannot exhaust the node. */
+  limit(api: Api): Execute {
+    const { execute } = api;
+    if (this === anonymous || api.isShedding) return execute;
+    return (request, done) => {
+      if (request.type === 'local read') return execute(request, done);
+      const count = operationsIn(request);
+      let pool = request.type === 'entries' ? this.#pools.entryLists : this.#pools.requests;
+      const rejection = this.take(pool, count);
+      if (rejection !== null) {
+        pool = this.#pools.urgent;
+        const hasHeadroom = request.type === 'operations' && request.operations.every(isUrgent);
+        if (!hasHeadroom || pool.acquire(this, count) !== null) return done(rejection);
+      }
+      this.executeAcquired(api, request, (result) => {
+        pool.release(this, count);
+        done(result);
+      });
+    };
+  }
+
+  /** Executes a request that `acquire` has counted, within this token's allowances of new counters and keys. */
+  executeAcquired<R extends Request>(api: Api, asked: R, done: (result: Result<R['type']>) => void): void {
+    const { permissions } = this;
+    const mayUseReserve = permissions?.admin || permissions?.assign?.length;
+    const isFull = !mayUseReserve && isWrite(asked) && api.service.keyUsage >= UNRESERVED_KEYS;
+    const request = isFull ? (withExistingKey(asked) as R) : asked;
+    const hasAllowance = permissions?.newCounters !== undefined || permissions?.newKeys !== undefined;
+    if (hasAllowance && isWrite(request)) {
+      const own: Api = { service: api.service, execute: (one, respond) => api.execute(one, respond, this) };
+      this.#creations.execute(own, permissions, request, done as (result: Result) => void);
+    } else api.execute(request, done, this);
+  }
+
+  /** Charges a shadow counter that has no real one. These are counted apart, so that they never use up `newCounters`. */
+  mayCreateShadow(counter: string): boolean {
+    const allowance = this.permissions?.newCounters;
+    return allowance === undefined || this.#shadows.add([counter], allowance);
+  }
+
+  /** `service.watch` within this token's allowance. */
+  watch(service: NodeService, counter: string, watcher: Watcher): () => void {
+    if (this === anonymous) return service.watch(counter, watcher);
+    const rejection = this.take(this.#pools.watches);
+    if (rejection !== null) {
+      watcher(rejection);
+      return () => {};
+    }
+    const stop = service.watch(counter, watcher);
+    return () => {
+      this.#pools.watches.release(this);
+      stop();
+    };
+  }
+
+  #exceeded(limit: string): Unavailable {
+    return unavailable(`token ${quote(this.name)} reached its limit of ${limit} on this node; retry later`);
+  }
+}
+
+/** Those of `prefixes` that start with no other, in byte order. */
+export function outermost(prefixes: readonly string[]): string[] {
+  const found: string[] = [];
+  for (const prefix of prefixes.toSorted(compareNames)) {
+    const last = found.at(-1);
+    if (prefix.isWellFormed() && (last === undefined || !prefix.startsWith(last))) found.push(prefix);
+  }
+  return found;
+}
+
+function operationsIn(request: Request): number {
+  if (request.type === 'operations') return request.operations.length;
+  return request.type === 'all or nothing' ? request.parts.length : 1;
+}
+
+export interface FailedAuthentication {
+  readonly protocol: 'http' | 'redis' | 'grpc';
+  /** The client's IP address. */
+  readonly from: string | undefined;
+  /** Empty if the client sent none. */
+  readonly secret: string;
+  readonly name: string | null;
+  /** The name of the token that the connection had authenticated with, if that has been revoked since. */
+  readonly revoked?: string | undefined;
+}
+
+export interface Access {
+  /** The client for requests without a token. Null if a token is required. */
+  readonly anonymous: Client | null;
+  /** Null if the secret is unknown, or belongs to a token with another name. A null `name` matches any token. */
+  authenticate(secret: string, name: string | null): Client | null;
+  /** Adds a rejected request to the audit trail. */
+  reportFailure(attempt: FailedAuthentication): void;
+}
+
+const anonymous = new Client('', { read: [], add: [], admin: true });
+
+/** Access control for a node without tokens: everything is allowed. */
+export const NO_TOKENS: Access = {
+  anonymous,
+  authenticate: (_, name) => (name === null ? anonymous : null),
+  reportFailure() {},
+};

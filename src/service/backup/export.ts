@@ -1,0 +1,146 @@
+/** Turns a snapshot of one node's store into the records of a backup, or the states for a report. */
+
+import { MAX_CLOCK_SKEW_MS } from '../../base/limits.ts';
+import { compareVotes, type NodeId } from '../../consensus/paxos/ballot.ts';
+import { openVote } from '../../consensus/paxos/learner.ts';
+import { compareNames } from '../../consensus/register/name-order.ts';
+import { type EntryRow, rowsAbove } from '../../consensus/register/recent-entries.ts';
+import {
+  type CounterRegister,
+  entryKey,
+  type Snapshot,
+  type StoredCounter,
+} from '../../consensus/store/store.ts';
+import { unsealed } from '../../counter/state/sealed.ts';
+import { type CounterState, closedValue, counts, zero } from '../../counter/state/state.ts';
+import { ttlFrom, type Value, valueAt } from '../../counter/value.ts';
+import type { Backup } from '../api/execute.ts';
+import { isShadowName } from '../api/names.ts';
+import { FinishedRequests } from './finished-requests.ts';
+import { type BackupRecord, entryRecordOf, hasState, recordOf } from './records.ts';
+
+export interface ExportOptions extends Partial<Pick<Backup, 'cluster'>> {
+  /** The snapshot's own node, if the export is local. Null if the snapshot is linearizable. */
+  readonly self: NodeId | null;
+  /** Unix time in milliseconds. */
+  readonly now: number;
+  /**
+   * Whether a majority has confirmed `now`. If not, expired counters are exported, and the restore drops them. A wrong
+   * clock on the last surviving machine would otherwise silently drop live ones.
+   */
+  readonly isSynchronized: boolean;
+}
+
+export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord> {
+  return {
+    cluster: options.cluster ?? [],
+    position: snapshot.shared.commitPoint,
+    horizon: snapshot.shared.acks.horizon,
+    size: snapshot.size,
+    records: recordsOf(snapshot, options),
+  };
+}
+
+/** The states of the counters whose names start with `prefix`, in byte order. By default, they are the chosen ones. */
+export function* statesUnder(
+  snapshot: Snapshot,
+  prefix: string,
+  voteOf = (register: CounterRegister) => register.chosen,
+): Generator<readonly [string, CounterState]> {
+  const stateOf = (register: CounterRegister | null) =>
+    closedState((register && voteOf(register))?.state ?? zero, snapshot, 0);
+  // A range excludes its start, and the prefix can be a name itself.
+  if (prefix !== '') yield [prefix, stateOf(snapshot.register(prefix))];
+  for (const [name, { register }] of snapshot.counters(prefix || null)) {
+    if (!name.startsWith(prefix)) return;
+    yield [name, stateOf(isShadowName(name) ? null : register)];
+  }
+}
+
+/**
+ * A local export uses a vote even if it isn't known to be chosen. It includes all earlier chosen votes, and it may have been
+ * acknowledged: a node learns the outcome after the client does, or never if the leader is lost. But a vote at or below the
+ * commit point that isn't the chosen vote has lost, and never counts.
+ */
+function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord>['records'] {
+  const { commitPoint, acks } = snapshot.shared;
+  const { self, now, isSynchronized } = options;
+  /** The recent entries of votes that aren't known to be chosen have no rows yet. */
+  const unstored: EntryRow[] = [];
+  const openVoteOf = (register: CounterRegister) => (self === null ? null : openVote(register, commitPoint));
+  const stateOf = (register: CounterRegister | null) =>
+    closedState(
+      (register && (openVoteOf(register) ?? register.chosen)?.state) ?? zero,
+      snapshot,
+      isSynchronized ? now : 0,
+    );
+  const requests = new FinishedRequests(snapshot, (name) => stateOf(snapshot.register(name)));
+  const time = isSynchronized ? now : null;
+  for (const row of snapshot.unfinished) {
+    requests.finish(row, time);
+    yield null;
+  }
+  let incomplete = 0;
+  for (const [name, { register, pending }] of snapshot.counters()) {
+    const state = stateOf(register);
+    const rows = openVoteOf(register) === null ? [] : rowsAbove(state.entries, name, commitPoint);
+    for (const row of rows) requests.finish(row, time);
+    unstored.push(...rows);
+    if (compareVotes(state.entries.floor, commitPoint) > 0) incomplete += 1;
+    let value = requests.valueOf(name, state);
+    if (isSynchronized) value = currentValue(value, now);
+    for (const { number, amount } of self === null ? [] : batchesOf(pending))
+      if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now);
+    const record = recordOf(name, value, state.assignment);
+    yield hasState(record) && !isShadowName(name) ? record : null;
+  }
+  unstored.sort(compareRows);
+  for (const stored of merged(snapshot.entries(), unstored)) {
+    const row = requests.rowOf(stored);
+    yield row !== null && row.expiresAt > acks.horizon ? entryRecordOf(row) : null;
+  }
+  return incomplete;
+}
+
+/** The state with all its periods. Ends what the closed time has ended but a clock that shows `now` would not. */
+function closedState(stored: CounterState, { shared }: Snapshot, now: number): CounterState {
+  const state = unsealed(stored);
+  const value = closedValue(state, shared.acks.closed, now);
+  return value === null ? state : { ...state, ...value };
+}
+
+/** A proposer's clock may be slightly ahead of this one, which must not move the windows that it has just started. */
+function currentValue(value: Value, now: number): Value {
+  const latest = Math.max(now, value.ttl?.from ?? 0, ...value.meters.map(({ from }) => from));
+  return valueAt(value, Math.min(latest, now + MAX_CLOCK_SKEW_MS));
+}
+
+function batchesOf(pending: StoredCounter['pending']) {
+  return [pending?.sealed ?? [], pending?.open ?? []].flat();
+}
+
+/** An increment of an expired counter starts a new one. Only the local clock can decide that here. */
+function incremented(value: Value, amount: bigint, now: number): Value {
+  const { total, ttl, meters, holds, account } =
+    now >= (value.ttl?.ends ?? Infinity) ? valueAt(value, now) : value;
+  return { total: total + amount, exists: true, ttl: ttlFrom(ttl, null, now), meters, holds, account };
+}
+
+function compareRows(a: EntryRow, b: EntryRow): number {
+  return compareNames(entryKey(a), entryKey(b));
+}
+
+/** Merges two sorted sequences. Of two rows with the same key, the one with the higher stamp wins. */
+function* merged(stored: Iterable<EntryRow>, others: readonly EntryRow[]): Generator<EntryRow> {
+  let at = 0;
+  for (const row of stored) {
+    let newest = row;
+    for (let other = others[at]; other !== undefined && compareRows(other, row) <= 0; other = others[at]) {
+      at += 1;
+      if (compareRows(other, row) < 0) yield other;
+      else if (compareVotes(other.stamp, row.stamp) > 0) newest = other;
+    }
+    yield newest;
+  }
+  yield* others.slice(at);
+}

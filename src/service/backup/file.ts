@@ -1,0 +1,258 @@
+/**
+ * The backup file: a header, one line per counter in byte order of the names, one line per entry in byte order of name and
+ * ID, and a trailer with their counts and the SHA-256 of all bytes before it. See docs/backup.md, "File format".
+ */
+import { createHash } from 'node:crypto';
+import * as z from 'zod';
+import { BYTES_PER_PAGE, EXPORTED_PER_TURN, MAX_BACKUP_LINE_BYTES } from '../../base/limits.ts';
+import { quote } from '../../base/observe/quote.ts';
+import { compareNames } from '../../consensus/register/name-order.ts';
+import type { Backup } from '../api/execute.ts';
+import { slotToken } from '../api/slot.ts';
+import { converted, type OnInvalid } from './convert.ts';
+import {
+  type BackupRecord,
+  CounterRecord,
+  describeIssue,
+  EntryRecord,
+  isEntry,
+  jsonLine,
+  Time,
+} from './records.ts';
+
+const FORMAT = 'quorate-backup';
+/** Raise it when records change, and convert the earlier ones in convert.ts. */
+const VERSION = 5;
+
+const Versioned = z.looseObject({ format: z.literal(FORMAT), version: z.int() });
+const Header = z.object({
+  createdAt: z.string().default(''),
+  consistency: z.string().default(''),
+  cluster: z.array(z.string()).default([]),
+  position: z.string().default(''),
+  horizon: Time.default(0),
+  size: z.int().default(0),
+});
+const Trailer = z.strictObject({
+  counters: z.int(),
+  entries: z.int().default(0),
+  incomplete: z.int().default(0),
+  damaged: z.int().default(0),
+  sha256: z.string(),
+});
+
+export interface Provenance {
+  readonly consistency: 'linearizable' | 'local';
+  /** The address of a node, or a data directory. */
+  readonly source: string;
+  /** How many damaged records have been skipped so far. */
+  readonly damaged?: () => number;
+}
+
+/**
+ * Yields the file piece by piece, and awaits `nextTurn` between pieces. If the backup throws, there is no trailer, so the
+ * output never passes as complete.
+ */
+export async function* writeBackup(
+  { damaged = () => 0, ...provenance }: Provenance,
+  { cluster, position, horizon, size, records }: Backup,
+  nextTurn: () => Promise<void>,
+): AsyncGenerator<string> {
+  const createdAt = new Date().toISOString();
+  const hash = createHash('sha256');
+  const totals = { counters: 0, entries: 0 };
+  let piece = jsonLine({
+    format: FORMAT,
+    version: VERSION,
+    createdAt,
+    ...provenance,
+    cluster,
+    position: slotToken(position),
+    horizon,
+    size,
+  });
+  let next = records.next();
+  for (let read = 1; next.done !== true; read += 1, next = records.next()) {
+    if (next.value !== null) {
+      totals[isEntry(next.value) ? 'entries' : 'counters'] += 1;
+      piece += jsonLine(next.value);
+    }
+    if (read % EXPORTED_PER_TURN !== 0 && piece.length < BYTES_PER_PAGE) continue;
+    hash.update(piece);
+    yield piece;
+    piece = '';
+    await nextTurn();
+  }
+  const sha256 = hash.update(piece).digest('hex');
+  const gaps = { incomplete: next.value || undefined, damaged: damaged() || undefined };
+  yield piece + jsonLine({ ...totals, ...gaps, sha256 });
+}
+
+export type Defect = 'not-a-backup' | 'unsupported-version' | 'truncated' | 'corrupt';
+
+export class InvalidBackup extends Error {
+  override readonly name = 'InvalidBackup';
+  readonly code: Defect;
+
+  constructor(code: Defect, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** Undefined if the line is not JSON. */
+function parseLine(bytes: Buffer): unknown {
+  try {
+    return bytes.length > MAX_BACKUP_LINE_BYTES ? undefined : JSON.parse(utf8.decode(bytes));
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Parses a backup in constant memory. Its methods throw an InvalidBackup, possibly after the last record: read a file to
+ * its end before acting on any of them.
+ */
+export class BackupParser {
+  /** What the file has so far. See `Backup` and `Provenance`. A backup of 1.x has no `cluster` and no `position`. */
+  readonly summary = { ...Header.parse({}), counters: 0, entries: 0, incomplete: 0, damaged: 0, sha256: '' };
+  readonly #hash = createHash('sha256');
+  readonly #onInvalid: OnInvalid | undefined;
+  #lines = 0;
+  #version = VERSION;
+  /** The last counter's name, or the last entry's name and ID. */
+  #lastKey = '';
+  #isComplete = false;
+  /** The bytes after the last newline. */
+  #rest: Buffer = Buffer.alloc(0);
+
+  constructor(onInvalid?: OnInvalid) {
+    this.#onInvalid = onInvalid;
+  }
+
+  /** Yields the records of a whole file. */
+  async *records(chunks: AsyncIterable<Buffer> | Iterable<Buffer>): AsyncGenerator<BackupRecord> {
+    for await (const chunk of chunks) yield* this.#push(chunk);
+    this.#end();
+  }
+
+  /** Passes a whole file through unchanged. */
+  async *verified(chunks: AsyncIterable<Buffer | string>): AsyncGenerator<Buffer | string> {
+    for await (const chunk of chunks) {
+      this.#push(Buffer.from(chunk));
+      yield chunk;
+    }
+    this.#end();
+  }
+
+  #push(chunk: Buffer): BackupRecord[] {
+    const records: BackupRecord[] = [];
+    let rest = Buffer.concat([this.#rest, chunk]);
+    for (let end = rest.indexOf('\n'); end >= 0; end = rest.indexOf('\n')) {
+      const record = this.#line(rest.subarray(0, end + 1));
+      rest = rest.subarray(end + 1);
+      if (record !== null) records.push(record);
+    }
+    // No valid line is this long, so this throws.
+    if (rest.length > MAX_BACKUP_LINE_BYTES) this.#line(rest);
+    this.#rest = rest;
+    return records;
+  }
+
+  /** `bytes` include the newline. Returns null for the header and the trailer. */
+  #line(bytes: Buffer): BackupRecord | null {
+    this.#lines += 1;
+    if (this.#isComplete) throw this.#corrupt('data after the trailer; import one backup at a time');
+    const json = parseLine(bytes);
+    let record: BackupRecord | null = null;
+    if (this.#lines === 1) {
+      this.#version = versionIn(json);
+      Object.assign(this.summary, this.#parse(Header, json));
+    } else if (typeof json !== 'object' || json === null) throw this.#corrupt('expected a JSON object');
+    else if ('format' in json) throw this.#corrupt('another backup starts before the trailer of this one');
+    else if ('sha256' in json) this.#trailer(json);
+    else record = isEntry(json) ? this.#entry(json) : this.#counter(json);
+    this.#hash.update(bytes);
+    return record;
+  }
+
+  #end(): void {
+    const rest = this.#rest;
+    if (this.#isComplete) {
+      if (rest.length > 0) this.#line(rest);
+      return;
+    }
+    const start = `{"format":"${FORMAT}"`;
+    if (this.#lines === 0 && !start.startsWith(rest.toString('latin1', 0, start.length))) this.#line(rest);
+    const where =
+      this.#lines === 0 && rest.length === 0 ? 'it is empty' : 'it ends without a complete trailer';
+    throw new InvalidBackup('truncated', `the backup is truncated: ${where}`);
+  }
+
+  #converted(json: object): object {
+    const time = Date.parse(this.summary.createdAt) || 0;
+    return converted(json, { version: this.#version, time, onInvalid: this.#onInvalid });
+  }
+
+  #counter(json: object): CounterRecord {
+    const record = this.#parse(CounterRecord, this.#converted(json));
+    if (this.summary.entries > 0) throw this.#corrupt('expected all counters before the first entry');
+    this.#checkOrder(record.name, quote(record.name));
+    this.summary.counters += 1;
+    return record;
+  }
+
+  #entry(json: object): EntryRecord {
+    const record = this.#parse(EntryRecord, this.#converted(json));
+    if (this.summary.entries === 0) this.#lastKey = '';
+    // Converting a record can change its ID.
+    this.#checkOrder(record.name + (json as EntryRecord).id, `the entry ${record.id}`);
+    this.summary.entries += 1;
+    return record;
+  }
+
+  /** Because records are sorted, duplicates can be detected without keeping them all in memory. */
+  #checkOrder(key: string, label: string): void {
+    const order = compareNames(key, this.#lastKey);
+    if (order <= 0) throw this.#corrupt(`${label} is ${order === 0 ? 'a duplicate' : 'out of order'}`);
+    this.#lastKey = key;
+  }
+
+  #parse<T>(schema: z.ZodType<T>, json: unknown): T {
+    const result = schema.safeParse(json);
+    if (!result.success) throw this.#corrupt(describeIssue(result.error));
+    return result.data;
+  }
+
+  #trailer(json: object): void {
+    const trailer = this.#parse(Trailer, json);
+    for (const kind of ['counters', 'entries'] as const) {
+      const found = this.summary[kind];
+      if (trailer[kind] !== found)
+        throw this.#corrupt(`the trailer lists ${trailer[kind]} ${kind}, but the file has ${found}`);
+    }
+    Object.assign(this.summary, trailer);
+    if (trailer.sha256 !== this.#hash.copy().digest('hex'))
+      throw this.#corrupt('the checksum does not match');
+    this.#isComplete = true;
+  }
+
+  #corrupt(what: string): InvalidBackup {
+    return new InvalidBackup('corrupt', `the backup is corrupt at line ${this.#lines}: ${what}`);
+  }
+}
+
+function versionIn(json: unknown): number {
+  const { version } = Versioned.safeParse(json).data ?? {};
+  if (version !== undefined && version >= 1 && version <= VERSION) return version;
+  if (version !== undefined) {
+    const message = `the backup has format version ${version}, and this version of Quorate reads only 1 to ${VERSION}`;
+    throw new InvalidBackup('unsupported-version', message);
+  }
+  throw new InvalidBackup(
+    'not-a-backup',
+    'the file is not a Quorate backup, or its beginning is missing. If it is compressed, decompress it first',
+  );
+}

@@ -1,0 +1,122 @@
+/** Restores the records of a backup. Each restore is an ordinary operation, so it is safe to retry at any node. */
+
+import { isDeepStrictEqual } from 'node:util';
+import { ANY_REQUEST } from '../../counter/entries/digest.ts';
+import { isClosed } from '../../counter/limits/meters.ts';
+import { type Assignment, NO_ASSIGNMENT } from '../../counter/limits/policy.ts';
+import type { BatchedOperation } from '../../counter/operation.ts';
+import { hasData } from '../../counter/ops/restore.ts';
+import { unsealed } from '../../counter/state/sealed.ts';
+import { valueIn } from '../../counter/state/state.ts';
+import { hasTimes, latestTime, type Value, valueAt } from '../../counter/value.ts';
+import type { AppliedReply, Result } from '../api/execute.ts';
+import { NO_TIME } from '../api/reasons.ts';
+import type { Api } from '../api/service.ts';
+import { labeled, labeledHold, lacksTerms } from './convert.ts';
+import {
+  type CounterRecord,
+  type EntryRecord,
+  type RestoreResult,
+  recordOf,
+  restoredContent,
+  restoredValue,
+} from './records.ts';
+
+/** `reason` explains why the record must be retried. */
+export type Restored = RestoreResult & { readonly reason?: string; readonly isDiskFull?: true };
+type Unsettled = Pick<Restored, 'outcome' | 'reason' | 'isDiskFull'>;
+
+const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
+
+/**
+ * What to do about a counter that the cluster already has: leave it alone and `compare` it with the record, `overwrite` it, or `keep`
+ * it without reading it, because only an earlier attempt can have created it.
+ */
+export type IfExists = 'compare' | 'overwrite' | 'keep';
+
+/** A counter exists if it has a value, holds, history, credits or an assignment. Two counters are never merged. */
+export async function restoreCounter(api: Api, given: CounterRecord, ifExists: IfExists): Promise<Restored> {
+  const { name, assignment } = given;
+  const record = labeled(given, api.service.policies?.match(name) ?? null);
+  const stored = restoredValue(record);
+  if (hasTimes(stored) && !api.service.clockStatus().isSynchronized) return { name, ...LACKS_TIME };
+  // This also restarts the windows of a cluster whose clock was ahead, so that they lock nobody out for too long.
+  const value = valueAt(stored, api.service.now);
+  const isExpired = !hasData(value) && assignment === undefined;
+  // Without its closed meters, a node with other time zone data would grant their periods' quotas again.
+  if (isExpired && !value.meters.some(isClosed)) return { name, outcome: 'expired' };
+  // The operation sees only the value, so it can't tell whether there is an assignment.
+  const before = ifExists === 'keep' || isExpired ? null : await read(api, name);
+  if (before !== null && 'outcome' in before) return { name, ...before };
+  const exists = before !== null && (hasData(before.value) || before.assignment !== NO_ASSIGNMENT);
+  if (exists && ifExists === 'compare') return compared(record, before);
+  const overwrite = ifExists === 'overwrite' && !isExpired;
+  const reply = await apply(api, name, {
+    type: 'restore',
+    value,
+    overwrite,
+    ...(assignment && { assignment }),
+  });
+  if ('outcome' in reply) return { name, ...reply };
+  if (isExpired) return { name, outcome: 'expired' };
+  if (reply.result.type === 'counted') return { name, outcome: exists ? 'overwritten' : 'created' };
+  if (ifExists === 'keep') return { name, outcome: 'skipped' };
+  const after = await read(api, name);
+  return 'outcome' in after ? { name, ...after } : compared(record, after);
+}
+
+/** A counter as of `time`, a Unix time in milliseconds. */
+interface Existing {
+  readonly value: Value;
+  readonly assignment: Assignment;
+  readonly time: number;
+}
+
+function compared(record: CounterRecord, { value, assignment, time }: Existing): Restored {
+  const { name } = record;
+  const existing = recordOf(name, value, assignment);
+  const expected = recordOf(name, valueAt(restoredValue(record), time), record.assignment ?? NO_ASSIGNMENT);
+  return { name, outcome: 'skipped', ...(!isDeepStrictEqual(existing, expected) && { existing }) };
+}
+
+/** Without `overwrite`, an entry that exists is left alone. */
+export async function restoreEntry(api: Api, record: EntryRecord, overwrite: boolean): Promise<Restored> {
+  const { name, id, expiresAt } = record;
+  if (!api.service.clockStatus().isSynchronized) return { name, id, ...LACKS_TIME };
+  if (expiresAt <= api.service.now) return { name, id, outcome: 'expired' };
+  const key = { id, digest: ANY_REQUEST, retention: 0, sequence: null };
+  const counter = lacksTerms(record) ? await read(api, name) : null;
+  if (counter !== null && 'outcome' in counter) return { name, id, ...counter };
+  const policy = api.service.policies?.match(name) ?? null;
+  const content = restoredContent(
+    counter === null ? record : labeledHold(record, policy, counter.assignment),
+  );
+  const reply = await apply(api, name, { type: 'restore-entry', content, expiresAt, overwrite, key });
+  if ('outcome' in reply) return { name, id, ...reply };
+  if (reply.result.type === 'counted') return { name, id, outcome: 'created' };
+  return { name, id, outcome: overwrite ? 'overwritten' : 'skipped' };
+}
+
+async function read({ execute }: Api, counter: string): Promise<Existing | Unsettled> {
+  const request = { type: 'linearizable read', counter, all: false } as const;
+  const result = await new Promise<Result<'linearizable read'>>((done) => execute(request, done));
+  if (result.type !== 'read')
+    return { outcome: 'unavailable', ...(result.reason && { reason: result.reason }) };
+  const { state } = result;
+  const time = latestTime(state, result.time);
+  return { value: valueAt(valueIn(unsealed(state)), time), assignment: state.assignment, time };
+}
+
+async function apply(
+  { execute }: Api,
+  counter: string,
+  operation: BatchedOperation,
+): Promise<Extract<AppliedReply, { readonly type: 'applied' }> | Unsettled> {
+  const request = { type: 'operations', counter, operations: [operation] } as const;
+  const result = await new Promise<Result<'operations'>>((done) => execute(request, done));
+  if (result.type === 'unavailable')
+    return { outcome: 'unavailable', reason: result.reason, ...(result.isDiskFull && { isDiskFull: true }) };
+  const [reply] = result.type === 'applied' ? result.replies : [];
+  if (reply?.type !== 'key error') return reply ?? { outcome: 'unknown' };
+  return { outcome: 'unavailable', reason: 'the cluster stores as many keys and holds as --max-keys allows' };
+}

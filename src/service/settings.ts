@@ -1,0 +1,299 @@
+import { Argument, InvalidArgumentError, Option } from 'commander';
+import { DEFAULT_MAX_ENTRIES, MAX_PRIORITY, MAX_RETENTION_MS, MIN_RETENTION_MS } from '../base/limits.ts';
+import { LOG_LEVELS, type LogLevel } from '../base/observe/levels.ts';
+import { canonicalHost, DEFAULT_PORT, parseNode } from '../consensus/cluster/addresses.ts';
+import type { Address } from '../consensus/cluster/configuration.ts';
+
+/** The settings of one node. A flag overrides its environment variable, which overrides the default. */
+export interface Settings {
+  readonly id: string;
+  readonly listen: ListenAddress;
+  /** The address to listen on for Redis clients. Without it, the Redis protocol is disabled. */
+  readonly redis?: ListenAddress;
+  /** The address to listen on for Envoy's rate limit service. Without it, gRPC is disabled. */
+  readonly grpc?: ListenAddress;
+  /** The path of the token file. Without it, clients are not authenticated. */
+  readonly tokens?: string;
+  /** The path of the policy file. */
+  readonly policies?: string;
+  /** The origins of the web pages that may use counters. */
+  readonly allowOrigins?: readonly string[];
+  /** Host names that browsers may use over plain HTTP, in addition to private ones. */
+  readonly allowHosts?: readonly string[];
+  /** This node's address in the node list, if it can't be detected automatically. */
+  readonly advertise?: Address;
+  /** The parent of the data directories, which are named after the node IDs. */
+  readonly data: string;
+  /** What happens to the data directory once the node has left its cluster. */
+  readonly removedData: 'keep' | 'archive';
+  readonly durability: 'disk' | 'process';
+  readonly minority: 'accept' | 'reject';
+  /** The healthy node with the highest priority leads. */
+  readonly priority: number;
+  /** Milliseconds. By default, both follow the distances between the nodes. */
+  readonly commitTimeout?: number;
+  readonly readTimeout?: number;
+  /** For how many milliseconds idempotency keys and holds are remembered, unless a request asks for less. */
+  readonly keyRetention: number;
+  /** The number of stored idempotency keys and holds from which new ones are rejected. */
+  readonly maxKeys: number;
+  /** The paths of the credential files. */
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly tlsCa?: string;
+  readonly secret?: string;
+  readonly unsecured: 'accept' | 'reject';
+  readonly logLevel: LogLevel;
+  /** The file that the trace is appended to. */
+  readonly trace?: string;
+  /** One in this many counters is traced. */
+  readonly traceSample: number;
+}
+
+export interface ListenAddress {
+  /** `::` means all IPv4 and IPv6 addresses, and `0.0.0.0` means all IPv4 addresses. */
+  readonly host: string;
+  /** With 0, the operating system chooses a free port. */
+  readonly port: number;
+}
+
+/** Whether other machines can use the node without a token. */
+export function isOpen({
+  listen,
+  redis = listen,
+  grpc = listen,
+  tokens,
+}: Pick<Settings, 'listen' | 'redis' | 'grpc' | 'tokens'>): boolean {
+  return tokens === undefined && [listen, redis, grpc].some(isReachable);
+}
+
+/**
+ * Throws if clients would need a token while anyone could use the routes under `/peer/`, which have full access to the
+ * cluster. A loopback address is no exception, because other local users and proxies can reach it.
+ */
+export function checkPeerAuthentication({ tokens, secret, tlsCert, tlsCa, unsecured }: Settings): void {
+  if (tokens === undefined) return;
+  if (secret === undefined && tlsCa === undefined)
+    throw new Error(
+      '--tokens requires --secret or --tls-ca: without them, anyone could pose as a node and bypass the tokens. ' +
+        'See "Secure a cluster" in docs/setup.md',
+    );
+  if (unsecured === 'accept' && (secret === undefined || tlsCert === undefined))
+    throw new Error(
+      'with --tokens, --unsecured accept can only move a cluster between --secret and TLS, and requires both. ' +
+        'To secure an open cluster, finish that first and add --tokens afterward',
+    );
+}
+
+function isReachable({ host }: ListenAddress): boolean {
+  return !/^(?:127\.|::1$)/.test(host);
+}
+
+const MIN_TIMEOUT_MS = 10;
+const MAX_TIMEOUT_MS = 600_000;
+const MAX_SAMPLE = 999_999;
+
+export const idArgument = new Argument('<id>', "name of this node's data directory, such as 1").argParser(
+  parseId,
+);
+
+/** An option that can also be set in the environment: --read-timeout is QUORATE_READ_TIMEOUT. */
+function setting(flags: string, description: string): Option {
+  const option = new Option(flags, description);
+  return option.env(`QUORATE_${option.name().toUpperCase().replaceAll('-', '_')}`);
+}
+
+/** All options of a node. `data` is the default for --data. Without it, the caller must choose a directory. */
+export const settingOptions = (data?: string): readonly Option[] => [
+  ...networkOptions(),
+  setting(
+    '--data <directory>',
+    'parent directory; each node stores its data in a subdirectory named after its ID',
+  )
+    .default(data)
+    .argParser(parsePath('directory')),
+  setting(
+    '--removed-data <action>',
+    'what to do with the data directory after removal from the cluster: "archive" renames it, so the node restarts empty',
+  )
+    .choices(['keep', 'archive'])
+    .default('keep'),
+  setting(
+    '--durability <kind>',
+    '"disk" survives power loss; "process" is faster but only survives a process crash',
+  )
+    .choices(['disk', 'process'])
+    .default('disk'),
+  setting(
+    '--minority <kind>',
+    'without a majority, either accept increments and apply them later, or reject them',
+  )
+    .choices(['accept', 'reject'])
+    .default('accept'),
+  setting(
+    '--priority <number>',
+    `from 0 to ${MAX_PRIORITY}; the healthy node with the highest priority leads`,
+  )
+    .default(0)
+    .argParser(parseCount(MAX_PRIORITY, 0)),
+  setting(
+    '--commit-timeout <duration>',
+    'how long a write waits for a majority (default: 1s, or longer between distant nodes)',
+  ).argParser(parseDuration),
+  setting(
+    '--read-timeout <duration>',
+    'how long a consistent read waits for a majority (default: 5s, or longer between distant nodes)',
+  ).argParser(parseDuration),
+  policiesOption(),
+  ...keyOptions(),
+  ...securityOptions(),
+  setting('--log-level <level>', 'minimum level to log to stderr').choices(LOG_LEVELS).default('info'),
+  setting('--trace <file>', 'append every protocol event to this file, for the trace checker').argParser(
+    parsePath('file'),
+  ),
+  setting('--trace-sample <count>', 'trace only one in this many counters')
+    .default(1)
+    .argParser(parseCount(MAX_SAMPLE)),
+];
+
+/** The defaults of all options. Environment variables don't affect them. */
+export function defaultSettings(): Omit<Settings, 'id' | 'data'> {
+  const defaults = settingOptions().map((option) => [option.attributeName(), option.defaultValue]);
+  return Object.fromEntries(defaults.filter(([, value]) => value !== undefined));
+}
+
+const networkOptions = (): Option[] => [
+  setting('--listen <host:port>', 'address to listen on for HTTP clients and peers')
+    .default({ host: '::', port: DEFAULT_PORT }, `[::]:${DEFAULT_PORT}, all addresses`)
+    .argParser(parseListen),
+  setting('--redis <host:port>', 'address to listen on for Redis clients (default: disabled)').argParser(
+    parseListen,
+  ),
+  setting(
+    '--grpc <host:port>',
+    "address to listen on for Envoy's rate limit service (default: disabled)",
+  ).argParser(parseListen),
+  setting(
+    '--tokens <file>',
+    'require clients to present a token from this file (see `quorate tokens`)',
+  ).argParser(parsePath('file')),
+  setting(
+    '--allow-origins <list>',
+    'comma-separated origins whose web pages may use counters (CORS), such as https://shop.example',
+  ).argParser(parseOrigins),
+  setting(
+    '--allow-hosts <list>',
+    'public host names that browsers may use over plain HTTP, such as a.example,*.b.example',
+  ).argParser(parseHosts),
+  setting(
+    '--advertise <address>',
+    "this node's address in the node list, if it can't be detected automatically",
+  ).argParser(parseAddress),
+];
+
+const keyOptions = (): Option[] => [
+  setting('--key-retention <duration>', 'how long idempotency keys and holds are remembered')
+    .default(MAX_RETENTION_MS, '24h')
+    .argParser(parseRetention),
+  setting(
+    '--max-keys <count>',
+    'number of stored idempotency keys and holds from which new ones are rejected',
+  )
+    .default(DEFAULT_MAX_ENTRIES)
+    .argParser(parseCount(999_999_999_999)),
+];
+
+const securityOptions = (): Option[] => [
+  setting('--tls-cert <file>', "this node's TLS certificate; requires TLS from clients and peers").argParser(
+    parsePath('file'),
+  ),
+  setting('--tls-key <file>', 'private key for --tls-cert').argParser(parsePath('file')),
+  tlsCaOption('CA certificate; peers must present a certificate that it issued'),
+  setting('--secret <file>', 'file with a shared secret that peers must authenticate with').argParser(
+    parsePath('file'),
+  ),
+  setting(
+    '--unsecured <kind>',
+    'whether to allow connections without TLS or the secret; use "accept" only while securing a running cluster',
+  )
+    .choices(['accept', 'reject'])
+    .default('reject'),
+];
+
+/** Shared with `quorate cluster`. */
+export function policiesOption(): Option {
+  return setting(
+    '--policies <file>',
+    'apply the limits and plans in this YAML file, and reload it when it changes',
+  ).argParser(parsePath('file'));
+}
+
+/** Shared with the commands that connect to a node. */
+export function tlsCaOption(description: string): Option {
+  return setting('--tls-ca <file>', description).argParser(parsePath('file'));
+}
+
+/** The ID is used as a directory name, so only safe characters are allowed. */
+function parseId(text: string): string {
+  if (/^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/.test(text)) return text;
+  throw new InvalidArgumentError('Expected 1 to 64 letters, digits, "-" or "_", such as 1.');
+}
+
+export function parseDuration(text: string): number {
+  const [, digits, unit] = /^(\d{1,6})(ms|s|m)$/.exec(text) ?? [];
+  const ms = Number(digits) * (unit === 'm' ? 60_000 : unit === 's' ? 1_000 : 1);
+  if (ms >= MIN_TIMEOUT_MS && ms <= MAX_TIMEOUT_MS) return ms;
+  throw new InvalidArgumentError('Expected a duration from 10ms to 10m, such as 500ms, 2s or 1m.');
+}
+
+function parseRetention(text: string): number {
+  const [, digits, unit = ''] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
+  const ms = Number(digits) * ({ s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }[unit] ?? 0);
+  if (ms >= MIN_RETENTION_MS && ms <= MAX_RETENTION_MS) return ms;
+  throw new InvalidArgumentError('Expected a duration from 2m to 24h, such as 10m or 6h.');
+}
+
+export function parseListen(text: string): ListenAddress {
+  const [, bracketed, bare, port] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
+  const host = canonicalHost(bracketed ?? bare ?? '');
+  if (host !== null && Number(port) <= 65_535) return { host, port: Number(port) };
+  throw new InvalidArgumentError('Expected an address and a port, such as 0.0.0.0:7777 or [::]:7777.');
+}
+
+export function parseAddress(text: string): Address {
+  const parsed = parseNode(text);
+  if (parsed.kind === 'node') return parsed.node;
+  throw new InvalidArgumentError(`It ${parsed.reason}.`);
+}
+
+export function parseOrigins(text: string): string[] {
+  const origins = text.split(',');
+  if (origins.every((origin) => URL.parse(origin)?.origin === origin)) return origins;
+  throw new InvalidArgumentError(
+    'Expected origins without a path, such as https://shop.example,http://localhost:3000.',
+  );
+}
+
+export function parseHosts(text: string): string[] {
+  const hosts = text.toLowerCase().split(',');
+  if (hosts.every((host) => /^(?:\*|[\w-]+)(?:\.[\w-]+)*$/.test(host))) return hosts;
+  throw new InvalidArgumentError(
+    'Expected host names without a port, such as a.example,*.b.example, or * for all.',
+  );
+}
+
+export function parsePath(what: string) {
+  return (text: string): string => {
+    if (text !== '' && !text.includes('\0')) return text;
+    throw new InvalidArgumentError(`Expected the path of a ${what}.`);
+  };
+}
+
+/** Returns a parser for integers from 1 to `max`. */
+export function parseCount(max: number, min = 1) {
+  return (text: string): number => {
+    const count = Number(text);
+    if (/^\d{1,16}$/.test(text) && count >= min && count <= max) return count;
+    throw new InvalidArgumentError(`Expected a number from ${min} to ${max}.`);
+  };
+}
