@@ -1,6 +1,6 @@
 /** The relations between limits that the code relies on. */
+
 import test from 'ava';
-import { GROUP_COMMIT_DELAY_MS } from '../../src/app/node/cluster-node.ts';
 import {
   BYTES_PER_PAGE,
   EXPORT_SLOTS,
@@ -33,6 +33,7 @@ import {
   TOP_WINDOW_MS,
 } from '../../src/base/limits.ts';
 import { MIN_RESERVATION_TICKS, REQUEST_ROUND_TRIPS } from '../../src/consensus/cluster/environment.ts';
+import { GROUP_COMMIT_DELAY_MS } from '../../src/consensus/engine/group-commit.ts';
 import { CLAIM_TTL_TICKS } from '../../src/consensus/membership/admission.ts';
 import { CLOSING_DELAY_MS } from '../../src/consensus/sync/purge.ts';
 import { MAX_CONCURRENT_SURVEYS } from '../../src/consensus/sync/snapshots.ts';

@@ -1,8 +1,10 @@
 /** One flipped bit in one node's data file, on three real nodes. Compare nats-io/nats-server#7549. */
+
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { openLmdbStore } from '../../src/consensus/store/lmdb-store.ts';
+import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import { countersIn, fileWith } from '../app/cli/backups.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { nothing, persist } from '../consensus/store/samples.ts';
@@ -15,7 +17,12 @@ const POLICIES = `policies:
 
 /** Moves all records of a stopped node from its journal to its data file, and then turns "api:acme" into "api:acmd" there. */
 async function damage(directory: string): Promise<void> {
-  const store = await openLmdbStore({ directory, durability: 'disk', journalBytes: 1 });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory,
+    durability: 'disk',
+    journalBytes: 1,
+  });
   for (const _ of [1, 2, 3]) await persist(store, { ...nothing, shared: store.shared() });
   await store.close();
   const file = join(directory, 'quorate.mdb');

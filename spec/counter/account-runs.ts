@@ -1,4 +1,5 @@
 /** Runs one customer's random requests through the real state machine and its encoding, and compares it with the reference model. */
+
 import { deepStrictEqual, equal, ok } from 'node:assert/strict';
 import { UNLIMITED } from '../../src/base/limits.ts';
 import { rowsAbove } from '../../src/consensus/register/recent-entries.ts';
@@ -9,12 +10,13 @@ import { partsOf } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
+import { decodeState } from '../../src/counter/machine.ts';
 import { applyOperation, type BatchedOperation, resolved } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
 import { isDead, valueIn, zero } from '../../src/counter/state/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
+import { encodeState } from '../../src/counter/state/state-format.ts';
 import { type Expiry, visibleValue } from '../../src/counter/value.ts';
 import { creditsJson } from '../../src/protocols/http/routes/entry-lists.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
@@ -30,8 +32,8 @@ import {
   type Period,
   type Plan,
   unusedIn,
-} from '../simulation/lifecycle/account-model.ts';
-import { admissionOf } from '../simulation/policies/votes.ts';
+} from '../simulation/counter/lifecycle/account-model.ts';
+import { admissionOf } from '../simulation/counter/policies/votes.ts';
 import { must } from '../simulation/violation.ts';
 import { FakeRows, runOn } from './batches.ts';
 import { add, commit, hold, resize, voidHold } from './operations.ts';

@@ -1,10 +1,12 @@
 /** Lines, credits and resets, through the state machine, its encoding and the backup format. */
+
 import test from 'ava';
 import { MAX_GRANTS, MAX_LINES, REFUNDABLE_RUNS, UNLIMITED } from '../../src/base/limits.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { guarded } from '../../src/counter/limits/guard.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
+import { decodeState } from '../../src/counter/machine.ts';
 import { type BatchedOperation, resolved } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
@@ -12,7 +14,7 @@ import type { GrantCredits } from '../../src/counter/ops/grant.ts';
 import { parsePolicies } from '../../src/counter/policy/file.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
 import { deadAt, valueIn, zero } from '../../src/counter/state/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
+import { encodeState } from '../../src/counter/state/state-format.ts';
 import { valueAt } from '../../src/counter/value.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
 import { type Quota, quotasOf, remainingIn } from '../../src/service/api/quotas.ts';
@@ -388,7 +390,7 @@ test('plans beyond MAX_LINES share the last line, which is reported', (t) => {
   const plans = Array.from({ length: MAX_LINES + 1 }, (_, at) => `p${at}: {}`);
   const customer = new Customer(`expire: never, history: 1, limit: 100/month, plans: { ${plans} }`);
   const reported: string[] = [];
-  Object.assign(customer.rows, { sharedLine: (_: string, plan: string) => reported.push(plan) });
+  Object.assign(customer.rows, { report: (_: string, { plan }: { plan: string }) => reported.push(plan) });
   for (const at of plans.keys()) {
     customer.assign({ plan: `p${at}` });
     customer.add(1);

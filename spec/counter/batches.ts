@@ -3,14 +3,12 @@
 import { MAX_RETENTION_MS } from '../../src/base/limits.ts';
 import type { Ballot, VoteId } from '../../src/consensus/paxos/ballot.ts';
 import type { ClosedTimes } from '../../src/consensus/register/closed-time.ts';
+import type { ApplyContext, StoredEntries } from '../../src/consensus/register/machine.ts';
+import { registerMachine } from '../../src/consensus/register/machine.ts';
 import { type EntryRow, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
-import {
-  decodeVerdicts,
-  type KeyContext,
-  type KeyError,
-  type StoredEntries,
-} from '../../src/counter/entries/keys.ts';
-import { counterMachine } from '../../src/counter/machine.ts';
+import type { SumBatch } from '../../src/consensus/register/state.ts';
+import { decodeVerdicts, type KeyError } from '../../src/counter/entries/keys.ts';
+import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import {
   type AnyOperation,
   applyOperation,
@@ -23,7 +21,6 @@ import {
   lastAppliedBatch,
   type OperationBatch,
   outcomeOf,
-  type SumBatch,
 } from '../../src/counter/state/state.ts';
 import { parseSequence, plainKey, withKey } from '../../src/service/api/keys.ts';
 
@@ -62,7 +59,7 @@ export class FakeRows implements StoredEntries {
 export const NO_ROWS: StoredEntries = Object.freeze(new FakeRows());
 
 /** The context of a proposer whose time is `now`. */
-export function at(now: number, stored = NO_ROWS): KeyContext {
+export function at(now: number, stored = NO_ROWS): ApplyContext {
   return { counter: 'apples', stored, now };
 }
 
@@ -121,7 +118,7 @@ function propose(stored: StoredEntries, before: CounterState, time: number, all:
   const sequence =
     1 + Math.max(lastAppliedBatch(before, 'a')?.number.sequence ?? 0, stored.commitPoint?.slot ?? 0);
   const batch = { ...opsBatch('a', sequence, ...all), time: Math.max(time, stored.horizon) };
-  const machine = counterMachine(stored);
+  const machine = registerMachine(COUNTER_MACHINE, stored);
   const built = machine.apply(machine.rebased(before, true), batch, time, 'apples');
   const { state } = machine.vote(BALLOT, sequence, built);
   const plain = resultsIn(state, batch);

@@ -1,12 +1,14 @@
 /** What happens to a counter when its plan, or the time zone data of its nodes, changes (docs/internals/protocol.md, "Limits"). */
+
 import test from 'ava';
 import fc from 'fast-check';
 import { PURGE_DELAY_MS } from '../../src/base/limits.ts';
 import { boundsAt } from '../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
+import { decodeState } from '../../src/counter/machine.ts';
 import { applyOperation } from '../../src/counter/operation.ts';
 import { apply, deadAt, isDead, zero } from '../../src/counter/state/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
+import { encodeState } from '../../src/counter/state/state-format.ts';
 import { type Expiry, NOTHING, visibleValue } from '../../src/counter/value.ts';
 import { rejectionResponse } from '../../src/protocols/http/routes/quotas.ts';
 import { at, FakeRows, run, runOn, sumBatch } from './batches.ts';

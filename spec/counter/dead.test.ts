@@ -1,9 +1,11 @@
 /** When a state may be purged (docs/internals/protocol.md, "Purging"). */
+
 import test from 'ava';
 import { PURGE_DELAY_MS } from '../../src/base/limits.ts';
 import type { Acknowledged } from '../../src/consensus/paxos/environment.ts';
 import { EMPTY_REGISTER } from '../../src/consensus/paxos/message.ts';
-import { counterVote, dueAt } from '../../src/consensus/register/vote.ts';
+import { dueAt } from '../../src/consensus/register/vote.ts';
+import { COUNTER_MACHINE, counterVote } from '../../src/counter/machine.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { apply, type CounterState, deadAt, isDead, zero } from '../../src/counter/state/state.ts';
@@ -62,7 +64,11 @@ for (const [title, { state, dead }] of Object.entries(CASES)) {
     if (dead !== 0) t.false(isDead(state, (dead ?? NEVER) - 1, ALL, STORED));
     t.is(deadAt(state), dead);
     const chosen = counterVote(ballot('t1.a'), 1, state);
-    t.is(dueAt({ ...EMPTY_REGISTER, chosen }), dead, 'the store reads the same time from the encoded state');
+    t.is(
+      dueAt(COUNTER_MACHINE, { ...EMPTY_REGISTER, chosen }),
+      dead,
+      'the store reads the same time from the encoded state',
+    );
   });
 }
 

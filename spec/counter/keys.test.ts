@@ -1,8 +1,10 @@
 /** Idempotency keys, sequences, and the rules for recent entries (docs/internals/protocol.md, "Entries"). */
+
 import test from 'ava';
 import { MAX_RECENT_ENTRIES_BYTES, MAX_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../src/base/limits.ts';
+import { registerMachine } from '../../src/consensus/register/machine.ts';
 import { bytesOf, recentEntry, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
-import { counterMachine } from '../../src/counter/machine.ts';
+import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import {
@@ -151,7 +153,8 @@ test("an entry's expiry never decreases", (t) => {
 const THREE = ['a', 'b', 'c'].reduce((state, key) => run(state, NOW, keyed(add(1n), key)).state, zero);
 
 test('a proposer restamps all recent entries unless it knows that its base is chosen, and then evicts none', (t) => {
-  const machine = counterMachine(
+  const machine = registerMachine(
+    COUNTER_MACHINE,
     Object.assign(new FakeRows(), { commitPoint: id('t1.a/9'), evictionPoint: id('t1.a/9') }),
   );
   const { state } = machine.vote(ballot('t2.b'), 7, machine.rebased(THREE, false));
@@ -164,7 +167,7 @@ test("a proposer evicts the entries that both a majority and its own commit poin
       commitPoint: id(commitPoint),
       evictionPoint: id(evictionPoint),
     });
-    const state = counterMachine(stored).rebased(THREE, true);
+    const state = registerMachine(COUNTER_MACHINE, stored).rebased(THREE, true);
     return [idWords(state.entries.floor), ...stampsOf(state)];
   };
   t.deepEqual(after('t1.a/0', 't1.a/9'), ['none', 't1.a/1', 't1.a/2', 't1.a/3']);

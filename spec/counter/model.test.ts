@@ -1,21 +1,23 @@
 /** Runs random requests through the real state machine, and compares every result with the reference model's. */
+
 import { deepStrictEqual, equal } from 'node:assert/strict';
 import test from 'ava';
 import { MAX_METERS } from '../../src/base/limits.ts';
 import { heldIn } from '../../src/counter/holds/hold-groups.ts';
 import type { Bounds } from '../../src/counter/limits/bounds.ts';
 import type { Limit, Meter } from '../../src/counter/limits/meters.ts';
+import { decodeState } from '../../src/counter/machine.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { apply, isDead, zero } from '../../src/counter/state/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
+import { encodeState } from '../../src/counter/state/state-format.ts';
 import { type Expiry, type Value, visibleValue } from '../../src/counter/value.ts';
 import { isFull } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
-import { answerOf, asOf, CALENDAR, Model } from '../simulation/lifecycle/model.ts';
-import { summaryOf } from '../simulation/lifecycle/usage.ts';
+import { answerOf, asOf, CALENDAR, Model } from '../simulation/counter/lifecycle/model.ts';
+import { summaryOf } from '../simulation/counter/lifecycle/usage.ts';
 import { at, FakeRows, keyed, type Replayed, runOn, sumBatch } from './batches.ts';
 import {
   commit,

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
-import { type Counted, Origins } from '../../src/counter/state/state.ts';
+import type { Counted } from '../../src/consensus/register/state.ts';
+import { Origins } from '../../src/consensus/register/state.ts';
 
 /** Builds Origins from entries. As in a Map, the last entry for an origin wins. */
 export function originsOf(entries: Iterable<readonly [NodeId, Counted]>): Origins {

@@ -1,4 +1,5 @@
 /** Closed periods, modes and thresholds in the state machine. */
+
 import test from 'ava';
 import fc from 'fast-check';
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, PURGE_DELAY_MS } from '../../src/base/limits.ts';
@@ -6,11 +7,12 @@ import { boundsAt } from '../../src/counter/limits/bounds.ts';
 import { periodStart } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
+import { decodeState } from '../../src/counter/machine.ts';
 import { applyOperation, type BatchedOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
 import { deadAt, valueIn, zero } from '../../src/counter/state/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
+import { encodeState } from '../../src/counter/state/state-format.ts';
 import { summaryOf, valueAt } from '../../src/counter/value.ts';
 import { FakeRows, keyed, runOn } from './batches.ts';
 import { add, commit, extend, hold, rate, resize } from './operations.ts';

@@ -1,8 +1,9 @@
-import type { CoreReply } from '../../src/consensus/engine/requests.ts';
 import { compareVotes, type NodeId, type Vote } from '../../src/consensus/paxos/ballot.ts';
 import { majority } from '../../src/consensus/paxos/environment.ts';
 import { compareNumbers } from '../../src/consensus/paxos/message.ts';
-import type { CounterState } from '../../src/counter/state/state.ts';
+import type { State } from '../../src/consensus/register/state.ts';
+import type { CounterTypes } from '../../src/counter/state/state.ts';
+import type { CounterCoreReply } from '../../src/service/api/replies.ts';
 import { idWords } from '../consensus/paxos/words.ts';
 import type { MemoryDisk } from '../consensus/store/memory-store.ts';
 import type { BenchObserver, InFlight } from '../transcripts/bench.ts';
@@ -18,9 +19,9 @@ interface Asked {
  * its own base-8 digit, so a total shows which increments it includes, and how many times.
  */
 export class SafetyChecker implements BenchObserver {
-  readonly proposed = new Map<string, Vote<CounterState>>();
-  readonly chosen = new Map<string, Vote<CounterState>>();
-  readonly answers = new Map<number, CoreReply>();
+  readonly proposed = new Map<string, Vote<State>>();
+  readonly chosen = new Map<string, Vote<State>>();
+  readonly answers = new Map<number, CounterCoreReply>();
   readonly #nodes: number;
   readonly #accepted = new Map<string, Set<NodeId>>();
   readonly #asked = new Map<number, Asked>();
@@ -50,7 +51,7 @@ export class SafetyChecker implements BenchObserver {
   }
 
   /** No message reports a proposer's own vote. */
-  flushed(node: NodeId, { counters }: MemoryDisk): void {
+  flushed(node: NodeId, { counters }: MemoryDisk<CounterTypes>): void {
     for (const { vote } of counters.values()) {
       if (vote === null) continue;
       if (vote.ballot.node === node) this.#propose(vote);
@@ -58,7 +59,7 @@ export class SafetyChecker implements BenchObserver {
     }
   }
 
-  replied(_node: NodeId, request: number, reply: CoreReply): void {
+  replied(_node: NodeId, request: number, reply: CounterCoreReply): void {
     if (this.answers.has(request)) throw new Error(`${request} got two responses`);
     this.answers.set(request, reply);
     if (reply.type !== 'counted' && reply.type !== 'read') return;
@@ -69,7 +70,7 @@ export class SafetyChecker implements BenchObserver {
     this.#answered |= value;
   }
 
-  #propose(vote: Vote<CounterState>): void {
+  #propose(vote: Vote<State>): void {
     const name = idWords(vote);
     const other = this.proposed.get(name);
     if (other !== undefined && !isSame(other.state, vote.state))
@@ -91,7 +92,7 @@ export class SafetyChecker implements BenchObserver {
 }
 
 /** P2b (Paxos Made Simple): if a vote is chosen, every higher proposed vote extends its state. */
-function expectExtends(chosen: Vote<CounterState>, proposed: Vote<CounterState>): void {
+function expectExtends(chosen: Vote<State>, proposed: Vote<State>): void {
   if (compareVotes(proposed, chosen) <= 0 || isWithin(chosen.state.total, proposed.state.total)) return;
   throw new Error(`${idWords(proposed)} does not extend the chosen vote ${idWords(chosen)}`);
 }
@@ -100,7 +101,7 @@ function isWithin(part: bigint, whole: bigint): boolean {
   return (part & whole) === part;
 }
 
-function isSame(a: CounterState, b: CounterState): boolean {
+function isSame(a: State, b: State): boolean {
   if (a.total !== b.total || a.origins.size !== b.origins.size) return false;
   return [...a.origins].every(([origin, { number }]) => {
     const other = b.origins.get(origin);

@@ -1,14 +1,15 @@
 /** Sealing is only an encoding, so a run with it must agree with a run without it. */
+
 import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { evicted, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
-import { counterVote } from '../../src/consensus/register/vote.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { ANY_REQUEST } from '../../src/counter/entries/digest.ts';
 import { boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
+import { counterVote, decodeState } from '../../src/counter/machine.ts';
 import { type BatchedOperation, resolved } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
@@ -23,7 +24,7 @@ import {
   withEntries,
   zero,
 } from '../../src/counter/state/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
+import { encodeState } from '../../src/counter/state/state-format.ts';
 import { summaryOf, type Value } from '../../src/counter/value.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
 import { isFull } from '../extent.ts';

@@ -1,4 +1,5 @@
 /** The bounds on the size of a state, which every vote carries in full. */
+
 import test from 'ava';
 import {
   MAX_ALL_OR_NOTHING,
@@ -19,7 +20,6 @@ import {
   UNLIMITED,
 } from '../../src/base/limits.ts';
 import { bytesOf, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
-import { counterVote } from '../../src/consensus/register/vote.ts';
 import { MAX_OUTBOX_BYTES } from '../../src/consensus/transport/outbox.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { decodeContent } from '../../src/counter/entries/entry.ts';
@@ -33,6 +33,7 @@ import {
   periodEnds,
 } from '../../src/counter/limits/calendar.ts';
 import type { Limit, Meter } from '../../src/counter/limits/meters.ts';
+import { counterVote, decodeState } from '../../src/counter/machine.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
@@ -40,7 +41,7 @@ import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
 import { unsealed } from '../../src/counter/state/sealed.ts';
 import { apply, type Command, type CounterState, zero } from '../../src/counter/state/state.ts';
-import { decodeState, encodeState } from '../../src/counter/state/state-format.ts';
+import { encodeState } from '../../src/counter/state/state-format.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
 import { MAX_IMPORT_DIGITS } from '../../src/service/backup/records.ts';
 import { slowTest } from '../extent.ts';

@@ -1,26 +1,21 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { compareNumbers } from '../../src/consensus/paxos/message.ts';
+import { registerMachine } from '../../src/consensus/register/machine.ts';
+import type { SumBatch } from '../../src/consensus/register/state.ts';
+import { counts, Origins } from '../../src/consensus/register/state.ts';
 import { CLOCK_SET_BACK_MS } from '../../src/counter/limits/meters.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
-import { counterMachine } from '../../src/counter/machine.ts';
+import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import { resolved } from '../../src/counter/operation.ts';
 import { parsePolicies } from '../../src/counter/policy/file.ts';
-import {
-  apply,
-  type CounterState,
-  counts,
-  lastAppliedBatch,
-  Origins,
-  type SumBatch,
-  zero,
-} from '../../src/counter/state/state.ts';
+import { apply, type CounterState, lastAppliedBatch, zero } from '../../src/counter/state/state.ts';
 import { holds } from '../consensus/paxos/properties.ts';
 import { at, NO_ROWS, opsBatch } from './batches.ts';
 import { add } from './operations.ts';
 
 const AT_0 = at(0);
-const { covers } = counterMachine(NO_ROWS);
+const { covers } = registerMachine(COUNTER_MACHINE, NO_ROWS);
 
 const ORIGINS = ['10.0.0.1', '10.0.0.1:7778', '10.0.0.2'];
 

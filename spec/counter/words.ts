@@ -1,12 +1,15 @@
 import type { CounterEffect, CounterReply } from '../../src/consensus/register/counter.ts';
+import type { Types } from '../../src/consensus/register/state.ts';
 import type { Pending, RecordedBatch } from '../../src/consensus/register/sum-batcher.ts';
-import type { CounterTypes } from '../../src/counter/state/state.ts';
+import type { OperationBatch } from '../../src/counter/state/state.ts';
 import { effectWords, idWords, numberWords, readWords, type Words } from '../consensus/paxos/words.ts';
 
 export { numberWords };
 
+const sizeOf = ({ operations, keyed }: OperationBatch) => operations.length + keyed.length;
+
 /** Renders a state as its total, followed by each origin's last applied sum. */
-export const counting: Words<CounterTypes> = {
+export const counting: Words<Types> = {
   state({ total, origins }) {
     const last = [...origins].map(([origin, { number }]) => `${origin}#${numberWords(number)}`);
     return last.length === 0 ? `${total}` : `${total} {${last.join(' ')}}`;
@@ -14,7 +17,7 @@ export const counting: Words<CounterTypes> = {
   command: (command) => {
     const name = `${command.origin}#${numberWords(command.number)}`;
     return command.type === 'ops'
-      ? `${name} ${command.operations.length + command.keyed.length} operations`
+      ? `${name} ${sizeOf(command as OperationBatch)} operations`
       : `${name} +${command.amount}`;
   },
 };
@@ -22,7 +25,7 @@ export const counting: Words<CounterTypes> = {
 export function answerWords(reply: CounterReply): string {
   switch (reply.type) {
     case 'operation rejected':
-      return reply.isShed ? 'shed' : reply.type;
+      return 'isShed' in reply ? 'shed' : reply.type;
     case 'counted':
       return `counted ${reply.value} in ${idWords(reply.slot)}`;
     case 'read':

@@ -3,7 +3,7 @@
  * the seeds 1 to MOST, and prints what caught it as JSON.
  */
 import type { Workload } from '../counter/account-runs.ts';
-import type { SimulationName } from '../simulation/table.ts';
+import { loadSimulation, type SimulationName } from '../simulation/table.ts';
 import type { Caught } from './catch.ts';
 import { patchOnLoad } from './mutant.ts';
 import { MUTANTS } from './table.ts';
@@ -52,7 +52,7 @@ function* seeds(first: number, last: number): Generator<number> {
 }
 
 async function simulation(name: SimulationName = 'basic'): Promise<Runner> {
-  const { draw, run } = (await import('../simulation/table.ts')).SIMULATIONS[name];
+  const { draw, run } = await loadSimulation(name);
   return { runSeed: (seed) => run(draw(seed)), profileOf: (seed) => draw(seed).profile };
 }
 

@@ -47,14 +47,14 @@ export const COUNTERS_MUTANTS: readonly Mutant[] = [
   {
     name: 'batch numbers are reused after a restart',
     breaks: 'Terminology: batch',
-    file: 'service/counter-core.ts',
+    file: 'consensus/core.ts',
     from: 'incarnation: store.incarnation,',
     to: 'incarnation: 1,',
   },
   {
     name: 'a duplicate sum is applied again',
     breaks: 'State machine',
-    file: 'counter/state/state.ts',
+    file: 'consensus/register/state.ts',
     from: 'last !== undefined && compareNumbers(number, last.number) <= 0;',
     to: 'last !== undefined && compareNumbers(number, last.number) < 0;',
   },
@@ -131,9 +131,9 @@ export const COUNTERS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a batch record is dropped before it is acknowledged',
     breaks: 'Ack numbers, 3',
-    file: 'counter/state/state.ts',
-    from: 'if (acks.isAcknowledged(nodes[at] as NodeId, (counted[at] as Counted).number))',
-    to: 'if (at < origins.size - 1)',
+    file: 'consensus/register/state.ts',
+    from: 'if (!acks.isAcknowledged(',
+    to: 'if (at === this.size - 1) continue;\n      if (false && !acks.isAcknowledged(',
   },
   {
     name: 'a recorded batch is acknowledged while it is still on disk',

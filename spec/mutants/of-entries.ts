@@ -5,7 +5,7 @@ const MECHANISM: readonly Mutant[] = [
   {
     name: 'the entries of an open vote keep their stamps',
     breaks: 'Entries, 1',
-    file: 'counter/machine.ts',
+    file: 'consensus/register/machine.ts',
     from: 'withEntries(state, restamped(entries))',
     to: 'state',
   },
@@ -138,7 +138,7 @@ const MECHANISM: readonly Mutant[] = [
   {
     name: 'entries are never evicted',
     breaks: 'Entries, 8',
-    file: 'counter/machine.ts',
+    file: 'consensus/register/machine.ts',
     from: 'evicted(entries, point)',
     to: 'entries',
   },

@@ -140,7 +140,7 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
   {
     name: 'a report reads a snapshot from a majority without finalizing',
     breaks: 'Closed periods, 6',
-    file: 'service/counter-core.ts',
+    file: 'consensus/core.ts',
     from: 'if (all) this.finalize(',
     to: 'if (false) this.finalize(',
   },

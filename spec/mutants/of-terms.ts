@@ -83,8 +83,8 @@ export const TERMS_MUTANTS: readonly Mutant[] = inSimulation('lifecycle', [
     name: 'a local read pairs the durable record with the commit point in memory',
     breaks: 'Commit points, 1',
     file: 'consensus/engine/values.ts',
-    from: 'engine.shared.durable.commitPoint,',
-    to: 'engine.shared.commitPoint,',
+    from: 'const { commitPoint } = engine.shared.durable;',
+    to: 'const { commitPoint } = engine.shared;',
   },
   {
     name: 'a vote below the commit point is learned',
@@ -299,14 +299,14 @@ export const TERMS_MUTANTS: readonly Mutant[] = inSimulation('lifecycle', [
   {
     name: 'a node passes on only its own ack number',
     breaks: 'Ack numbers, 2',
-    file: 'service/counter-core.ts',
+    file: 'consensus/core.ts',
     from: 'receiveAcks(acks)',
     to: 'receiveAcks({ ...acks, origins: acks.origins.filter(({ origin }) => origin === from) })',
   },
   {
     name: 'an acknowledged batch is applied',
     breaks: 'Ack numbers, 3',
-    file: 'counter/machine.ts',
+    file: 'consensus/register/machine.ts',
     from: 'acks.isAcknowledged(origin, number)',
     to: 'false',
   },

@@ -6,7 +6,7 @@ import { deserialize } from 'node:v8';
 import test from 'ava';
 import { slowTest } from '../extent.ts';
 import { transcribe } from '../simulation/simulation.ts';
-import { SIMULATION_NAMES, SIMULATIONS, type SimulationName } from '../simulation/table.ts';
+import { loadSimulation, SIMULATION_NAMES, type SimulationName } from '../simulation/table.ts';
 
 /** Many seeds catch these mutants, so they need no pinned ones, but a run without any steps doesn't. */
 const MUTANTS: Record<Exclude<SimulationName, 'placement'>, string> = {
@@ -14,6 +14,7 @@ const MUTANTS: Record<Exclude<SimulationName, 'placement'>, string> = {
   changes: 'the records of a node that is gone are kept',
   exports: 'batch numbers are reused after a restart',
   handovers: 'batch numbers are reused after a restart',
+  plain: 'batch numbers are reused after a restart',
   time: 'cluster time follows the local wall clock',
   partial: 'reads wait for slow nodes',
   lifecycle: 'a purge does not raise the purge point',
@@ -38,7 +39,7 @@ function sim(mutant: string, directory: string, options: readonly string[]) {
 for (const name of SIMULATION_NAMES.filter((one) => one !== 'placement')) {
   (name === 'basic' ? test.serial : slowTest)(
     `--${name}: a failure shrinks to a few steps, which fail only with the bug`,
-    (t) => {
+    async (t) => {
       const directory = mkdtempSync(join(tmpdir(), 'quorate-shrinking-'));
       t.teardown(() => rmSync(directory, { recursive: true }));
       const { status, stderr } = sim(MUTANTS[name], directory, [
@@ -57,18 +58,19 @@ for (const name of SIMULATION_NAMES.filter((one) => one !== 'placement')) {
       t.is(replay.status, 1);
       t.true(replay.stdout.includes(`\n${invariant}: `), replay.stdout);
       t.true(stderr.includes(replay.stdout), 'the replay must print the same run');
-      t.notThrows(() => SIMULATIONS[name].run(deserialize(readFileSync(file)).plan));
+      const { run } = await loadSimulation(name);
+      t.notThrows(() => run(deserialize(readFileSync(file)).plan));
     },
   );
 }
 
-test('pinning a plan does not change its run', (t) => {
-  for (const { draw, run, pin } of [SIMULATIONS.scripts, SIMULATIONS.partial])
+test('pinning a plan does not change its run', async (t) => {
+  for (const { draw, run, pin } of [await loadSimulation('scripts'), await loadSimulation('partial')])
     t.is(pin && run(pin(draw(1))).events, run(draw(1)).events);
 });
 
-test('a pinned request stays the same when earlier ones are removed', (t) => {
-  const { lifecycle } = SIMULATIONS;
+test('a pinned request stays the same when earlier ones are removed', async (t) => {
+  const lifecycle = await loadSimulation('lifecycle');
   const drawn = lifecycle.draw(1);
   const plan = lifecycle.pin?.(drawn) ?? drawn;
   const requests = plan.steps.filter(({ kind }) => kind === 'request');

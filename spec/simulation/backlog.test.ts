@@ -1,7 +1,7 @@
 /** Nodes that read their links promptly, but take seconds to work through their inboxes (docs/internals/protocol.md, "Timeouts"). */
 import test from 'ava';
 import { INPUTS_PER_TURN } from '../../src/consensus/engine/engine.ts';
-import { type Machine, Site } from './partial/site.ts';
+import { type Machine, Site } from './counter/partial/site.ts';
 
 const WRITES = 1_000;
 

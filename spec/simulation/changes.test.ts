@@ -1,6 +1,6 @@
 import test from 'ava';
+import { run } from './counter/run.ts';
 import { drawChangingPlan, drawPlan } from './plan.ts';
-import { run } from './run.ts';
 
 const SEEDS = 300;
 /** Seeds are split across tests to show progress. */

@@ -1,4 +1,3 @@
-import { MAX_RETENTION_MS, MAX_WINDOW_MS } from '../../src/base/limits.ts';
 import {
   type Configuration,
   formerNode,
@@ -6,17 +5,13 @@ import {
   nameOf,
 } from '../../src/consensus/cluster/configuration.ts';
 import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
+import type { Core } from '../../src/consensus/core.ts';
 import type { CoreReply } from '../../src/consensus/engine/requests.ts';
 import { compareBallots, type NodeId, startOf } from '../../src/consensus/paxos/ballot.ts';
 import type { Acks } from '../../src/consensus/register/acks.ts';
-import type { Operation as Step } from '../../src/counter/operation.ts';
-import type { Add } from '../../src/counter/ops/add.ts';
-import { GET } from '../../src/counter/ops/get.ts';
-import type { OperationResult } from '../../src/counter/result.ts';
-import { zero } from '../../src/counter/state/state.ts';
-import { type Expiry, NOTHING } from '../../src/counter/value.ts';
-import { type KeyName, plainKey, withKey } from '../../src/service/api/keys.ts';
+import type { Types } from '../../src/consensus/register/state.ts';
 import { describe, type Operation } from '../history/operation.ts';
+import type { CreateCore } from './host.ts';
 import { Host, type Process, type Settings } from './host.ts';
 import { Network } from './network.ts';
 import { watch } from './sending.ts';
@@ -25,7 +20,7 @@ import { Violation } from './violation.ts';
 import type { World } from './world.ts';
 
 /** Milliseconds after which a client whose request failed retries on another node. */
-const RETRY_DELAY_MS = 20;
+export const RETRY_DELAY_MS = 20;
 const INVITE_INTERVAL_MS = 100;
 
 /** A membership change that a node was asked to coordinate. */
@@ -43,45 +38,48 @@ export interface ClusterOptions extends Settings {
 }
 
 /**
- * An entire cluster in one process: the production engine and roles in an environment determined by a seed.
+ * An entire cluster in one process: the production engine and roles in an environment determined by a seed. It knows
+ * only what the core knows, so its clients increment and read. counter/cluster.ts adds operations.
  */
-export class Cluster {
+export class Cluster<T extends Types = Types, C extends Core = Core> {
   readonly network: Network;
-  readonly #world: World;
-  readonly #hosts = new Map<NodeId, Host>();
+  readonly #world: World<T>;
+  readonly #hosts = new Map<NodeId, Host<T, C>>();
   readonly #late: Set<NodeId>;
   readonly #requested: RequestedChange[] = [];
   /** The replacement for each machine that lost its disk. */
-  readonly #replaced = new Map<NodeId, Host>();
-  /** For each request with an idempotency key, the retry that its client sends on failure. */
-  readonly #keyedRetries = new Map<Operation, () => void>();
-  readonly #retriedWithKey = new Set<Operation>();
-  /** The latest total that a client has seen for each counter. A compare-and-set expects it. */
-  readonly #lastSeen = new Map<string, bigint>();
-  /** The total that each compare-and-set expects. */
-  readonly #expected = new Map<Operation, bigint>();
+  readonly #replaced = new Map<NodeId, Host<T, C>>();
   readonly #retries = new Map<Operation, () => void>();
   isHealed = false;
 
   readonly #readsPages: boolean;
 
-  constructor(world: World, { late, readsPages = false, ...options }: ClusterOptions) {
+  constructor(
+    world: World<T>,
+    { late, readsPages = false, ...options }: ClusterOptions,
+    createCore: CreateCore<C>,
+  ) {
     this.#world = world;
     this.#late = new Set(late);
     this.#readsPages = readsPages;
     for (const node of [...world.nodes, ...world.spares]) {
-      const host = new Host(node, world, {
-        ...options,
-        send: (...frame) => this.#send(...frame),
-        sendClock: (from, to, message) => this.network.carryClock(from.node, to, message),
-        ended: (operations) => {
-          for (const operation of operations) this.#end(operation, 'lost');
-          if (this.#pendingChanges.some(({ coordinator }) => coordinator === node))
-            world.history.count('coordinator stopped');
+      const host = new Host(
+        node,
+        world,
+        {
+          ...options,
+          send: (...frame) => this.#send(...frame),
+          sendClock: (from, to, message) => this.network.carryClock(from.node, to, message),
+          ended: (operations) => {
+            for (const operation of operations) this.end(operation, 'lost');
+            if (this.#pendingChanges.some(({ coordinator }) => coordinator === node))
+              world.history.count('coordinator stopped');
+          },
+          inEpoch: (first, configuration) => this.#inEpoch(first, configuration),
+          changed: (changed, atOnce) => this.network.hostChanged(changed, atOnce),
         },
-        inEpoch: (first, configuration) => this.#inEpoch(first, configuration),
-        changed: (changed, atOnce) => this.network.hostChanged(changed, atOnce),
-      });
+        createCore,
+      );
       this.#hosts.set(node, host);
     }
     this.network = new Network(world, this.#hosts);
@@ -167,7 +165,7 @@ export class Cluster {
   }
 
   /** Returns `host`, or its replacement at the same address if it has lost its disk. */
-  #storeAt(host: Host): Host {
+  #storeAt(host: Host<T, C>): Host<T, C> {
     if (!host.isWiped || this.#world.spares.length === 0) return host;
     const isFree = ({ node, disk }: Host) =>
       disk.membership === null && !this.#requested.some(({ nodes }) => nodes.includes(node));
@@ -218,11 +216,11 @@ export class Cluster {
     this.#world.agenda.after(INVITE_INTERVAL_MS, () => this.#invite());
   }
 
-  get hosts(): Iterable<Host> {
+  get hosts(): Iterable<Host<T, C>> {
     return this.#hosts.values();
   }
 
-  host(node: NodeId): Host {
+  host(node: NodeId): Host<T, C> {
     const host = this.#hosts.get(node);
     if (host === undefined) throw new RangeError(`unknown node ${node}`);
     return host;
@@ -271,57 +269,20 @@ export class Cluster {
     for (const host of this.#hosts.values()) host.heal();
   }
 
-  /**
-   * `again` is the node to retry on after a failure, either as a new increment or with the same idempotency
-   * key.
-   */
+  /** `again` is the node at which the client tries a new increment if this one fails. */
   increment(node: NodeId, counter: string, again: NodeId | null): void {
-    const amount = this.#world.history.nextAmount(counter);
-    const bounds = this.isHealed || !this.#world.areBounded ? null : boundsOf(amount);
-    const key = again === null || bounds === null ? null : keyOf(amount);
-    const expected = bounds !== null && isCompareAndSet(amount) ? (this.#lastSeen.get(counter) ?? 0n) : null;
-    const ask = ({ core }: Process, answer: (reply: CoreReply) => void) => {
-      if (bounds === null) core.increment(counter, amount, answer);
-      else if (key !== null) core.apply(counter, withKey(operationOf(amount, bounds, expected), key), answer);
-      else if (exponentOf(amount) % 3 !== 0)
-        core.apply(counter, operationOf(amount, bounds, expected), answer);
-      else
-        core.transact(counter, [GET, operationOf(amount, bounds, expected), GET], (replies) =>
-          answer(atomic(replies)),
-        );
-    };
-    this.#operate(
-      'increment',
-      node,
-      counter,
-      amount,
-      again === null || key !== null ? null : () => this.increment(again, counter, null),
-      (proc, operation) => {
-        if (expected !== null) this.#expected.set(operation, expected);
-        if (key !== null)
-          this.#keyedRetries.set(operation, () => this.#retryWithKey(operation, again ?? node, ask));
-        ask(proc, this.#replyHandler(operation, node));
-      },
+    this.submit(node, counter, this.#world.history.nextAmount(counter), again);
+  }
+
+  protected submit(node: NodeId, counter: string, amount: bigint, again: NodeId | null): void {
+    this.operate('increment', node, counter, amount, again, ({ core }, operation) =>
+      core.increment(counter, amount, this.replyHandler(operation)),
     );
   }
 
-  /** Retries on another node with the same idempotency key. That response is the outcome of both requests. */
-  #retryWithKey(
-    operation: Operation,
-    node: NodeId,
-    ask: (proc: Process, answer: (reply: CoreReply) => void) => void,
-  ): void {
-    const host = this.host(node);
-    this.#world.history.count('retried with a key');
-    this.#retriedWithKey.add(operation);
-    host.proc?.operations.add(operation);
-    if (host.proc === null) this.#end(operation, 'unknown');
-    else host.run(host.proc, (proc) => ask(proc, this.#replyHandler(operation, node)));
-  }
-
   read(node: NodeId, counter: string, all: boolean): void {
-    this.#operate('read', node, counter, 0n, null, ({ core }, operation) => {
-      const answer = this.#replyHandler(operation);
+    this.operate('read', node, counter, 0n, null, ({ core }, operation) => {
+      const answer = this.replyHandler(operation);
       if (all || !this.#readsPages) core.read(counter, all, answer);
       else
         readSnapshot(core, this.host(node).disk, (reply) =>
@@ -331,10 +292,11 @@ export class Cluster {
   }
 
   value(node: NodeId, counter: string): void {
-    this.#operate('value', node, counter, 0n, null, (proc, operation) =>
+    this.operate('value', node, counter, 0n, null, (proc, operation) =>
       proc.core.value(counter, (reply) => {
         if (this.host(node).proc !== proc) return;
         const { epoch, disk } = this.host(node);
+        const { zero } = disk.machine;
         if (reply.type === 'read' && (reply.vote?.state ?? zero) === zero)
           this.#world.history.isNew(node, counter, epoch);
         if (reply.type === 'read') operation.value = reply.vote?.state.total ?? 0n;
@@ -343,112 +305,83 @@ export class Cluster {
           operation.value !== (disk.counters.get(counter)?.chosen?.state.total ?? 0n)
         )
           throw new Violation('durable', `${node} returns a value of ${counter} that is not on its disk`);
-        this.#end(operation, reply.type === 'read' ? 'read' : 'rejected');
+        this.end(operation, reply.type === 'read' ? 'read' : 'rejected');
       }),
     );
   }
 
-  #operate(
+  protected operate(
     kind: Operation['kind'],
     node: NodeId,
     counter: string,
     amount: bigint,
-    again: (() => void) | null,
-    act: (proc: Process, operation: Operation) => void,
+    again: NodeId | null,
+    act: (proc: Process<C>, operation: Operation) => void,
   ): void {
     const host = this.host(node);
     if (host.isWiped) return;
     const operation = this.#world.history.begin(kind, node, counter, amount, this.#world.agenda.now);
-    if (again !== null) this.#retries.set(operation, again);
+    if (again !== null) this.#retries.set(operation, () => this.increment(again, counter, null));
     host.proc?.operations.add(operation);
-    if (host.proc === null) this.#end(operation, 'rejected');
+    if (host.proc === null) this.end(operation, 'rejected');
     else host.run(host.proc, (proc) => act(proc, operation));
   }
 
   /** Returns a reply callback that ignores replies once the process has exited. */
-  #replyHandler(operation: Operation, node = operation.node): (reply: CoreReply) => void {
+  protected replyHandler(operation: Operation, node = operation.node): (reply: CoreReply) => void {
     const host = this.host(node);
     const { proc } = host;
     return (reply) => {
-      if (host.proc === proc) this.#onReply(operation, reply);
+      if (host.proc === proc) this.onReply(operation, reply);
     };
   }
 
-  #onReply(operation: Operation, reply: CoreReply): void {
+  protected onReply(operation: Operation, reply: CoreReply): void {
     switch (reply.type) {
       case 'counted':
         operation.value = reply.value;
-        this.#end(operation, 'counted');
+        this.end(operation, 'counted');
         break;
       case 'read':
         operation.value = reply.vote?.state.total ?? 0n;
         operation.unresponsive = this.#unresponsive(operation.node, reply.unresponsive);
-        this.#end(operation, 'read');
+        this.end(operation, 'read');
         break;
       case 'applied':
-        this.#onResult(operation, reply.result);
-        break;
+        throw new Violation('answered once', `${describe(operation)} got the result of an operation`);
       case 'recorded':
       case 'unknown':
       case 'rejected':
-        this.#end(operation, reply.type);
+        this.end(operation, reply.type);
         break;
       case 'operation unknown':
       case 'key error':
-        this.#end(operation, 'unknown');
+        this.end(operation, 'unknown');
         break;
       case 'operation rejected':
-        this.#end(operation, 'rejected');
+        this.end(operation, 'rejected');
         break;
       case 'interrupted':
-        this.#end(operation, operation.kind === 'increment' ? 'unknown' : 'rejected');
+        this.end(operation, operation.kind === 'increment' ? 'unknown' : 'rejected');
         break;
       case 'no majority':
       case 'no time':
       case 'overloaded':
       case 'removed':
       case 'failed':
-        this.#end(operation, 'rejected');
+        this.end(operation, 'rejected');
         break;
     }
   }
 
-  #onResult(operation: Operation, { type, before, value: { total } }: OperationResult): void {
-    if (type === 'too large') {
-      // A stored result omits a total that is too large.
-      this.#end(operation, 'rejected');
-      return;
-    }
-    const { amount } = operation;
-    const { max = null, only = [] } = boundsOf(amount) ?? {};
-    const last = type === 'counted' ? total - amount : total;
-    // Nothing is ever deleted, and every amount is positive.
-    const exists = last > 0n;
-    const isMet = only.every((condition) => (condition === 'existing') === exists);
-    const expected = this.#expected.get(operation);
-    const isWithin =
-      isMet && (expected === undefined ? max === null || last + amount <= max : last === expected);
-    if (isWithin !== (type === 'counted') || exists !== (before !== null))
-      throw new Violation(
-        'bounds',
-        `${describe(operation)}: ${type} after ${before}, with max ${max}, conditions [${only}] and expected total ${expected}`,
-      );
-    operation.value = total;
-    this.#end(operation, type === 'counted' ? type : 'out of bounds');
+  /** From now on, no crash affects the operation. */
+  protected detach(operation: Operation): void {
+    for (const { proc } of this.#hosts.values()) proc?.operations.delete(operation);
   }
 
-  #end(operation: Operation, reported: Operation['outcome']): void {
+  protected end(operation: Operation, outcome: Operation['outcome']): void {
     const { agenda, history, journal } = this.#world;
-    for (const { proc } of this.#hosts.values()) proc?.operations.delete(operation);
-    const retry = this.#keyedRetries.get(operation);
-    this.#keyedRetries.delete(operation);
-    const isServed = reported === 'counted' || reported === 'out of bounds';
-    if (retry !== undefined && !isServed) {
-      agenda.after(RETRY_DELAY_MS, retry);
-      return;
-    }
-    // The first attempt may still be applied.
-    const outcome = this.#retriedWithKey.has(operation) && !isServed ? 'unknown' : reported;
+    this.detach(operation);
     if (operation.outcome !== 'pending')
       throw new Violation(
         'answered once',
@@ -456,7 +389,6 @@ export class Cluster {
       );
     operation.outcome = outcome === 'recorded' && history.isForgotten(operation.node) ? 'unknown' : outcome;
     operation.end = agenda.now;
-    if (operation.value !== null) this.#lastSeen.set(operation.counter, operation.value);
     if (outcome === 'recorded') history.recorded.push(operation);
     journal?.note(describe(operation));
     const again = this.#retries.get(operation);
@@ -478,77 +410,9 @@ export class Cluster {
   }
 }
 
-const ADD = { type: 'add', min: 0n, saturates: false, limits: [] } as const;
-
-/** Checks the replies to a read-write-read transaction, and returns the reply to the write. */
-function atomic(replies: readonly CoreReply[]): CoreReply {
-  const [first, change, last] = replies as [CoreReply, CoreReply, CoreReply];
-  const isAtomic =
-    first.type === 'applied' && change.type === 'applied' && last.type === 'applied'
-      ? first.result.before === change.result.before && last.result.value.total === change.result.value.total
-      : first.type === change.type && last.type === change.type;
-  if (!isAtomic)
-    throw new Violation('atomic', `a transaction got ${replies.map(({ type }) => type).join(', ')}`);
-  return change;
-}
-
-/** Longer than any run. */
-const YEARS: Expiry = { type: 'in', time: MAX_WINDOW_MS, keepsFirst: false };
-
-/** The exponent of a power of 8. */
-function exponentOf(amount: bigint): number {
-  return amount.toString(8).length - 1;
-}
-
-function keyOf(amount: bigint): KeyName | null {
-  const exponent = exponentOf(amount);
-  return exponent % 4 === 1 ? plainKey(`order ${exponent}`, MAX_RETENTION_MS) : null;
-}
-
-/**
- * Gives about half of the increments a bound. Amounts are powers of 8, so all earlier ones add up to less
- * than `amount`. A bound of twice the amount therefore rejects only increments that a later one has
- * overtaken.
- */
-function boundsOf(amount: bigint): (Pick<Add, 'only' | 'expiry'> & { readonly max: bigint | null }) | null {
-  const exponent = exponentOf(amount);
-  // Beyond this, the total is too large for bounds.
-  if (exponent > 30) return null;
-  const max = 2n * amount - 1n;
-  if (exponent % 13 === 12) return { max: amount - 1n, expiry: null, only: [] };
-  if (exponent % 13 === 4) return { max, expiry: { type: 'never' }, only: ['new'] };
-  if (exponent % 6 === 1) return { max: null, expiry: YEARS, only: [] };
-  return exponent % 2 === 1 ? { max, expiry: null, only: ['existing'] } : null;
-}
-
-/** These increments have the condition `existing`. Two of them can have an idempotency key. */
-function isCompareAndSet(amount: bigint): boolean {
-  return [5, 11, 23, 29].includes(exponentOf(amount));
-}
-
-/** Some increments are sent as a compare-and-set or as a restore, in a way that has the same effect on the total. */
-function operationOf(
-  amount: bigint,
-  bounds: NonNullable<ReturnType<typeof boundsOf>>,
-  expected: bigint | null,
-): Step {
-  if (expected !== null)
-    return {
-      type: 'set',
-      total: expected + amount,
-      expiry: null,
-      only: [{ type: 'equal', total: expected }, ...bounds.only],
-    };
-  if (!bounds.only.includes('new')) return { ...ADD, amount, ...bounds };
-  const window = { type: 'window', id: MAX_WINDOW_MS, from: 0, ends: MAX_WINDOW_MS } as const;
-  const meters = [{ ...window, used: 1n, count: 0n, overflow: 0n, tag: 0 }];
-  return { type: 'restore', value: { ...NOTHING, total: amount, exists: true, meters }, overwrite: false };
-}
-
 /** The reply that a read of `counter` alone would have received. */
 function readOf({ values, unresponsive }: Snapshotted, counter: string): CoreReply {
-  const total = values.get(counter)?.total;
-  const state = { ...zero, total: total ?? 0n };
-  const vote = total === undefined ? null : { ballot: startOf(1), slot: 0, state };
+  const state = values.get(counter);
+  const vote = state === undefined ? null : { ballot: startOf(1), slot: 0, state };
   return { type: 'read', vote, time: 0, isSynchronized: true, unresponsive, began: null };
 }

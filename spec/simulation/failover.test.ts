@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import { run } from './counter/run.ts';
 import type { Plan } from './plan.ts';
-import { run } from './run.ts';
 import type { Step } from './steps.ts';
 import { named } from './swarm.ts';
 import { bridge, ring } from './term-profiles.ts';

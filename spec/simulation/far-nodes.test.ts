@@ -10,7 +10,7 @@ import type { NodeService } from '../../src/service/api/service.ts';
 import { type Client, NO_TOKENS } from '../../src/service/auth/access.ts';
 import { metered, ProtocolMetrics, ScriptMetrics } from '../../src/service/statistics/metrics.ts';
 import { all, keyed, keyOf, part } from '../service/api/cluster.ts';
-import { type Machine, Site } from './partial/site.ts';
+import { type Machine, Site } from './counter/partial/site.ts';
 
 type Three = readonly [Machine, Machine, Machine];
 

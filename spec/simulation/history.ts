@@ -9,8 +9,9 @@ import {
   type Vote,
   type VoteId,
 } from '../../src/consensus/paxos/ballot.ts';
+import type { StateMachine } from '../../src/consensus/register/machine.ts';
+import type { State, Types } from '../../src/consensus/register/state.ts';
 import type { StoreWrite } from '../../src/consensus/store/store.ts';
-import { type CounterState, zero } from '../../src/counter/state/state.ts';
 import type { MemoryDisk } from '../consensus/store/memory-store.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
 import { closed } from './invariants/closed.ts';
@@ -22,7 +23,7 @@ import { must, Violation } from './violation.ts';
 /** A vote that some node has proposed. */
 interface Proposal {
   readonly counter: string;
-  readonly vote: Vote<CounterState>;
+  readonly vote: Vote<State>;
   /** The voters that have durably accepted it. */
   readonly acceptors: NodeId[];
   isChosen: boolean;
@@ -31,7 +32,8 @@ interface Proposal {
 export type ObservedWrite = Pick<StoreWrite, 'counters' | 'shared' | 'entries'>;
 
 /** An outside observer's view: client operations, durable writes and every message sent. */
-export class History {
+export class History<T extends Types = Types> {
+  readonly machine: StateMachine<T>;
   readonly operations: Operation[] = [];
   /** Increments that were acknowledged with 202. */
   readonly recorded: Operation[] = [];
@@ -40,7 +42,7 @@ export class History {
   /** How often each event occurred, for faults and outcomes that depend on what the nodes do. */
   readonly eventCounts = new Map<string, number>();
   /** Chosen votes per counter. */
-  readonly chosen = new Map<string, Vote<CounterState>[]>();
+  readonly chosen = new Map<string, Vote<T['state']>[]>();
   readonly #majority: number;
   /** Keyed by epoch, starting with epoch 2. */
   readonly #configurations = new Map<number, Configuration>();
@@ -57,7 +59,12 @@ export class History {
   readonly #increments = new Map<string, number>();
   readonly #isDead: IsDead;
 
-  constructor(nodes: number, isDead: IsDead = ({ exists }) => !exists) {
+  constructor(
+    machine: StateMachine<T>,
+    nodes: number,
+    isDead: (state: T['state']) => boolean = ({ exists }) => !exists,
+  ) {
+    this.machine = machine;
     this.#isDead = isDead;
     // Deliberately does not use the protocol's `majority`, which is under test.
     this.#majority = (nodes >> 1) + 1;
@@ -167,7 +174,7 @@ export class History {
         this.vouch(node, counter, disk.counters.get(counter)?.chosen ?? null, commitPoint);
     }
     if (compareVotes(commitPoint, this.#highest?.id ?? null) > 0)
-      this.#highest = { node, id: commitPoint, state: zero };
+      this.#highest = { node, id: commitPoint, state: this.machine.zero };
   }
 
   /**
@@ -185,13 +192,8 @@ export class History {
   }
 
   /** Checks an effective chosen vote that `node` has stored or reported, now and for the rest of the run. */
-  vouch(
-    node: NodeId,
-    counter: string,
-    chosen: Vote<CounterState> | null,
-    commitPoint: VoteId | null = null,
-  ): void {
-    const claim = claimOf(node, chosen, commitPoint);
+  vouch(node: NodeId, counter: string, chosen: Vote<State> | null, commitPoint: VoteId | null = null): void {
+    const claim = claimOf(this.machine, node, chosen, commitPoint);
     if (claim !== null) this.#votesOf(counter).claim(claim);
   }
 
@@ -221,18 +223,18 @@ export class History {
   #votesOf(counter: string): ChosenVotes {
     let votes = this.#counters.get(counter);
     if (votes === undefined) {
-      votes = new ChosenVotes(counter, this.#isDead);
+      votes = new ChosenVotes(this.machine, counter, this.#isDead);
       if (this.#highest !== null) votes.claim(this.#highest);
       this.#counters.set(counter, votes);
     }
     return votes;
   }
 
-  #propose(counter: string, vote: Vote<CounterState>): Proposal {
+  #propose(counter: string, vote: Vote<State>): Proposal {
     const key = keyOf(counter, vote);
     const other = this.#proposals.get(key);
     if (other !== undefined) {
-      if (other.counter === counter && isSameState(other.vote.state, vote.state)) return other;
+      if (other.counter === counter && isSameState(this.machine, other.vote.state, vote.state)) return other;
       throw new InvariantViolation(`${nameOf(counter, vote)} carries two different states`);
     }
     const gone = this.#configurations.get(vote.ballot.epoch)?.gone ?? [];
@@ -262,10 +264,10 @@ export class History {
   }
 
   /** Called once for each vote, even if it is never chosen. */
-  protected sawVote(_vote: Vote<CounterState>): void {}
+  protected sawVote(_vote: Vote<T['state']>): void {}
 
   /** Called once for each vote, when a majority has durably accepted it. */
-  protected chose(_counter: string, _vote: Vote<CounterState>): void {}
+  protected chose(_counter: string, _vote: Vote<T['state']>): void {}
 }
 
 export function nameOf(counter: string, { ballot, slot }: VoteId): string {

@@ -1,14 +1,15 @@
-import { GROUP_COMMIT_DELAY_MS } from '../../src/app/node/cluster-node.ts';
 import { TICK_MS, ticks } from '../../src/base/limits.ts';
 import { type ClockMessage, ClusterClock } from '../../src/consensus/cluster/clocks.ts';
 import type { Address, Configuration } from '../../src/consensus/cluster/configuration.ts';
 import { type ClusterState, firstMembership, invited } from '../../src/consensus/cluster/membership.ts';
 import type { Transport } from '../../src/consensus/cluster/messages.ts';
+import type { Core, CoreOptions } from '../../src/consensus/core.ts';
 import { INPUTS_PER_TURN } from '../../src/consensus/engine/engine.ts';
+import { GROUP_COMMIT_DELAY_MS } from '../../src/consensus/engine/group-commit.ts';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { Types } from '../../src/consensus/register/state.ts';
 import type { StoreWrite } from '../../src/consensus/store/store.ts';
 import type { Mesh } from '../../src/consensus/transport/mesh.ts';
-import { Core, type CoreOptions } from '../../src/service/counter-core.ts';
 import { synchronizedClock } from '../consensus/cluster/clock.ts';
 import { membershipOf } from '../consensus/cluster/membership.ts';
 import { MemoryDisk, MemoryStore } from '../consensus/store/memory-store.ts';
@@ -17,8 +18,8 @@ import type { SeededRandom } from '../history/random.ts';
 import type { World } from './world.ts';
 
 /** One run of the process, from start to crash. */
-export interface Process {
-  readonly core: Core;
+export interface Process<C extends Core = Core> {
+  readonly core: C;
   readonly store: MemoryStore;
   /** Null unless the world has wall clocks. */
   readonly clock: ClusterClock | null;
@@ -36,8 +37,11 @@ export type Moment = `sends ${string}` | 'begins a flush' | 'ends a flush';
 /** The options that all nodes of a run share. */
 export type Settings = Pick<
   CoreOptions,
-  'minority' | 'pageSize' | 'absentVoterTimeout' | 'maxEntries' | 'maxRecentBytes' | 'recoveryDelay'
+  'minority' | 'pageSize' | 'absentVoterTimeout' | 'maxEntries' | 'maxRecentBytes'
 >;
+
+/** Starts a core that runs the simulation's state machine. */
+export type CreateCore<C extends Core> = (options: Omit<CoreOptions, 'machine'>) => C;
 
 export interface HostOptions extends Settings {
   readonly send: (
@@ -66,12 +70,12 @@ export const EPOCH = 1_700_000_000_000;
 const addressOf = (node: NodeId): Address => `host of ${node}`;
 
 /** One node's machine: its process, clock and disk, and the faults that affect them. */
-export class Host {
+export class Host<T extends Types = Types, C extends Core = Core> {
   readonly node: NodeId;
   /** A replacement machine takes over the address of the one that lost its disk. */
   address: Address;
-  disk: MemoryDisk;
-  proc: Process | null = null;
+  disk: MemoryDisk<T>;
+  proc: Process<C> | null = null;
   /** The epoch of the running process. The disk may hold a later one that it is about to enter. */
   epoch = 1;
   isPaused = false;
@@ -93,7 +97,8 @@ export class Host {
   /** The milliseconds until a scheduled turn runs. Unlike with `slowness`, frames and ticks keep arriving. */
   turnDelay = 0;
   #failpoint: { readonly moment: Moment; readonly onTrigger: () => void } | null = null;
-  readonly #world: World;
+  readonly #world: World<T>;
+  readonly #createCore: CreateCore<C>;
   readonly #options: HostOptions;
   readonly #rngs: { readonly disk: SeededRandom; readonly core: SeededRandom };
   /** Actions queued while the node is paused or slow. */
@@ -103,7 +108,8 @@ export class Host {
   #suspendedFor = 0;
   #suspendedAt: number | null = null;
 
-  constructor(node: NodeId, world: World, options: HostOptions) {
+  constructor(node: NodeId, world: World<T>, options: HostOptions, createCore: CreateCore<C>) {
+    this.#createCore = createCore;
     this.node = node;
     this.address = world.knowsOnlyAddresses ? addressOf(node) : node;
     this.#world = world;
@@ -165,7 +171,7 @@ export class Host {
     const transport: Transport = { send: (...frame) => this.#send(current(), ...frame) };
     const tracing = this.#world.tracing?.(this.node, store);
     const clock = this.#world.hasWallClocks === true ? this.#clusterClock(current) : null;
-    const core = new Core({
+    const core = this.#createCore({
       membership,
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(transport) ?? transport,
@@ -311,7 +317,7 @@ export class Host {
   }
 
   /** Runs `act` now or after the queued actions. It is dropped if that run of the process has ended. */
-  run(proc: Process | null, act: (proc: Process) => void): void {
+  run(proc: Process<C> | null, act: (proc: Process<C>) => void): void {
     if (proc === null || this.proc !== proc) return;
     if (!this.isPaused && this.slowness === 0 && this.#mailbox.length === 0) {
       act(proc);
@@ -345,7 +351,7 @@ export class Host {
     this.#options.changed(this, true);
   }
 
-  #flush(current: () => Process | null, finish: () => void, fail: (error: Error) => void): void {
+  #flush(current: () => Process<C> | null, finish: () => void, fail: (error: Error) => void): void {
     const { disk: rng } = this.#rngs;
     const takes = rng.next() * this.#world.faultRates.flush * this.diskSlowness;
     if (this.#failpoint !== null) this.#world.agenda.after(0, () => this.reach('begins a flush'));
@@ -393,8 +399,8 @@ export class Host {
     });
   }
 
-  #newDisk(which: string): MemoryDisk {
-    const disk = new MemoryDisk(`${which} disk of ${this.node}`);
+  #newDisk(which: string): MemoryDisk<T> {
+    const disk = new MemoryDisk(this.#world.history.machine, `${which} disk of ${this.node}`);
     // In runs with membership changes, a wiped machine is a new one and is not invited again.
     const isNew = this.#world.spares.length > 0 && this.isWiped;
     const { nodes, knowsOnlyAddresses } = this.#world;

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
 import type { Ballot, NodeId, VoteId } from '../../src/consensus/paxos/ballot.ts';
-import type { CounterState } from '../../src/counter/state/state.ts';
+import type { State } from '../../src/consensus/register/state.ts';
 import type { EventQueue } from './agenda.ts';
 
 /** Where a journal writes. The caller owns it, and so has it even if the run fails. */
@@ -38,7 +38,7 @@ export function describeValue(value: unknown): string {
 }
 
 /** `1.4.0.a/3 = 0o17`: ballot, slot and total. */
-export function describeVote(vote: (VoteId & { readonly state?: CounterState }) | null): string {
+export function describeVote(vote: (VoteId & { readonly state?: State }) | null): string {
   if (vote === null) return 'none';
   const total = vote.state?.total === undefined ? '' : ` = 0o${vote.state.total.toString(8)}`;
   return `${describeBallot(vote.ballot)}/${vote.slot}${total}`;

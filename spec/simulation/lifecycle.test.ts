@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { isFull } from '../extent.ts';
-import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from './lifecycle/run.ts';
+import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from './counter/lifecycle/run.ts';
 
 const SEEDS = isFull ? 2_000 : 25;
 const LOST_DISK_SEEDS = isFull ? 300 : 4;

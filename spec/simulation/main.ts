@@ -5,8 +5,8 @@ import { deserialize, serialize } from 'node:v8';
 import { Command, Option } from 'commander';
 import { integer } from '../command-line.ts';
 import { DEFAULT_TRIES, shrink } from './shrink.ts';
-import { type AnyPlan, transcribe, violationIn } from './simulation.ts';
-import { SIMULATION_NAMES, SIMULATIONS, type SimulationName } from './table.ts';
+import { type AnyPlan, type Simulation, transcribe, violationIn } from './simulation.ts';
+import { helpOf, loadSimulation, SIMULATION_NAMES, type SimulationName } from './table.ts';
 import type { Violation } from './violation.ts';
 
 interface Options extends Partial<Record<SimulationName, true>> {
@@ -44,13 +44,13 @@ const program = new Command('sim')
   .option('--lost-disks', 'add lost disks to --lifecycle, --entries, --resizes or --scripts', false);
 for (const name of SIMULATION_NAMES) {
   const others = SIMULATION_NAMES.filter((other) => other !== name);
-  program.addOption(new Option(`--${name}`, SIMULATIONS[name].help).conflicts(others));
+  program.addOption(new Option(`--${name}`, helpOf(name)).conflicts(others));
 }
 const options = program.parse().opts<Options>();
 
 /** Returns whether all runs passed. */
-function search(name: SimulationName): boolean {
-  const simulation = SIMULATIONS[name];
+async function search(name: SimulationName): Promise<boolean> {
+  const simulation = await loadSimulation(name);
   const draw = options.lostDisks ? simulation.drawWithLostDisks : simulation.draw;
   if (draw === undefined) return program.error(`error: --lost-disks cannot be used with --${name}`);
   const isOne = options.seed !== undefined;
@@ -68,7 +68,7 @@ function search(name: SimulationName): boolean {
       if (isOne) console.log(options.messages ? transcribe(simulation, plan, true) : report);
     });
     if (violation === null) continue;
-    explain(name, plan, violation);
+    explain(name, simulation, plan, violation);
     return false;
   }
   const seconds = (performance.now() - started) / 1_000;
@@ -83,27 +83,28 @@ function search(name: SimulationName): boolean {
   return true;
 }
 
-function explain(name: SimulationName, failed: AnyPlan, violation: Violation): void {
+function explain(name: SimulationName, simulation: Simulation, failed: AnyPlan, violation: Violation): void {
   const { invariant } = violation;
   console.error(`seed ${failed.seed} failed:`, violation);
   console.error(`\nShrinking with up to ${options.tries} runs. To skip this, add --tries 0.`);
-  const { plan, from, tries } = shrink(SIMULATIONS[name], failed, invariant, options.tries);
+  const { plan, from, tries } = shrink(simulation, failed, invariant, options.tries);
   console.error(
     `Shrunk from ${from} to ${plan.steps.length} steps that also violate "${invariant}" (${tries} runs):\n`,
   );
-  console.error(transcribe(SIMULATIONS[name], plan, options.messages));
+  console.error(transcribe(simulation, plan, options.messages));
   const file = join(mkdtempSync(join(tmpdir(), 'quorate-sim-')), `${name}-${failed.seed}`);
   writeFileSync(file, serialize({ name, plan } satisfies SavedRun));
   console.error(`\nReplay it with: npm run sim -- --replay ${file} --messages`);
 }
 
 /** Returns whether the run passed. */
-function replay(file: string): boolean {
+async function replay(file: string): Promise<boolean> {
   const { name, plan }: SavedRun = deserialize(readFileSync(file));
-  console.log(transcribe(SIMULATIONS[name], plan, options.messages));
-  return violationIn(() => SIMULATIONS[name].run(plan)) === null;
+  const simulation = await loadSimulation(name);
+  console.log(transcribe(simulation, plan, options.messages));
+  return violationIn(() => simulation.run(plan)) === null;
 }
 
 const selected = SIMULATION_NAMES.find((name) => options[name]) ?? 'basic';
-const hasPassed = options.replay === undefined ? search(selected) : replay(options.replay);
+const hasPassed = await (options.replay === undefined ? search(selected) : replay(options.replay));
 process.exitCode = hasPassed ? 0 : 1;

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { isFull } from '../extent.ts';
+import { run } from './counter/run.ts';
 import { drawExportingPlan } from './plan.ts';
-import { run } from './run.ts';
 
 const SEEDS = isFull ? 1_000 : 100;
 

@@ -1,8 +1,8 @@
 import test from 'ava';
 import { isFull } from '../extent.ts';
-import { FAULTS } from './partial/faults.ts';
-import { PARTIAL } from './partial/run.ts';
-import { Site } from './partial/site.ts';
+import { FAULTS } from './counter/partial/faults.ts';
+import { PARTIAL } from './counter/partial/run.ts';
+import { Site } from './counter/partial/site.ts';
 
 const SEEDS = Object.keys(FAULTS).length * (isFull ? 60 : 4);
 

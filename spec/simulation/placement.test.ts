@@ -1,9 +1,9 @@
 import test from 'ava';
 import type { MoveResult } from '../../src/consensus/sync/placement.ts';
 import { isFull } from '../extent.ts';
-import { PLACEMENT, SCENARIOS } from './partial/placement.ts';
-import { type Machine, Site } from './partial/site.ts';
-import { SIMULATIONS } from './table.ts';
+import { PLACEMENT, SCENARIOS } from './counter/partial/placement.ts';
+import { type Machine, Site } from './counter/partial/site.ts';
+import { loadSimulation } from './table.ts';
 
 const SEEDS = {
   placement: Object.keys(SCENARIOS).length * (isFull ? 40 : 1),
@@ -58,8 +58,8 @@ test('a repeated move shares the result of the one in progress, and another one 
 });
 
 for (const name of ['placement', 'handovers'] as const)
-  test(`--${name}: seeds 1 to ${SEEDS[name]} pass`, (t) => {
-    const { draw, run } = SIMULATIONS[name];
+  test(`--${name}: seeds 1 to ${SEEDS[name]} pass`, async (t) => {
+    const { draw, run } = await loadSimulation(name);
     for (let seed = 1; seed <= SEEDS[name]; seed += 1)
       t.notThrows(() => run(draw(seed)), `replay it with: npm run sim -- --${name} --seed ${seed}`);
   });

@@ -29,7 +29,7 @@ export interface Plan extends AnyPlan, Omit<ClusterOptions, 'late'> {
   /** Whether nodes initially know each other only by address, as after POST /config. */
   readonly knowsOnlyAddresses?: boolean;
   readonly counters: readonly string[];
-  /** Whether some increments have a bound. */
+  /** Whether some increments have a bound, if the state machine has bounds. */
   readonly areBounded?: boolean;
   readonly faultRates: FaultRates;
   readonly steps: readonly Step[];

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { isFull } from '../extent.ts';
-import { POLICIES } from './policies/run.ts';
+import { POLICIES } from './counter/policies/run.ts';
 
 const SEEDS = isFull ? 2_000 : 60;
 

@@ -1,9 +1,11 @@
+import type { StateMachine } from '../../src/consensus/register/machine.ts';
+import type { Types } from '../../src/consensus/register/state.ts';
 import { kept } from '../history/kept.ts';
 import { linearizable } from '../history/linearizable.ts';
 import { monotone } from '../history/monotone.ts';
 import { recorded } from '../history/recorded.ts';
 import { EventQueue } from './agenda.ts';
-import { Cluster } from './cluster.ts';
+import type { Cluster, ClusterOptions } from './cluster.ts';
 import {
   converge,
   fallSilent,
@@ -31,11 +33,16 @@ export interface RunReport extends Report {
 
 const FINAL_CHECKS = { chain, once, shown, linearizable, recorded, monotone };
 
-export const BASIC: Simulation<Plan> = {
-  draw: drawPlan,
-  run,
-  simplify: (plan) => [...calmer(plan), ...withFewerCounters(plan)],
-};
+type CreateCluster<T extends Types> = (world: World<T>, options: Plan & ClusterOptions) => Cluster;
+
+/** The simulation of increments and reads, which works with any state machine. */
+export function incrementsOn<T extends Types>(machine: StateMachine<T>, createCluster: CreateCluster<T>) {
+  return {
+    draw: drawPlan,
+    run: (plan: Plan, observer: Observer = {}) => run(machine, createCluster, plan, observer),
+    simplify: (plan) => [...calmer(plan), ...withFewerCounters(plan)],
+  } satisfies Simulation<Plan>;
+}
 
 function withFewerCounters(plan: Plan): Plan[] {
   if (plan.counters.length === 1) return [];
@@ -46,20 +53,20 @@ function withFewerCounters(plan: Plan): Plan[] {
   }));
 }
 
-export function runSeed(seed: number): RunReport {
-  return run(drawPlan(seed));
-}
-
 /** Checks safety under faults, then stops the faults and checks liveness. Throws a Violation on failure. */
-export function run(plan: Plan, { log, tracing }: Observer = {}): RunReport {
+function run<T extends Types>(
+  machine: StateMachine<T>,
+  createCluster: CreateCluster<T>,
+  plan: Plan,
+  { log, tracing }: Observer,
+): RunReport {
   const { seed, nodes, counters, steps } = plan;
   const agenda = new EventQueue();
-  const history = new History(nodes.length);
-  const world: World = {
+  const history = new History(machine, nodes.length);
+  const world: World<T> = {
     nodes,
     spares: plan.spares ?? [],
     knowsOnlyAddresses: plan.knowsOnlyAddresses ?? false,
-    areBounded: plan.areBounded ?? false,
     agenda,
     history,
     journal: log === undefined ? null : new Journal(agenda, log),
@@ -69,7 +76,7 @@ export function run(plan: Plan, { log, tracing }: Observer = {}): RunReport {
   };
   return must('no exceptions', () => {
     const late = new Set(steps.flatMap((step) => (step.kind === 'configure' ? [step.node] : [])));
-    const cluster = new Cluster(world, { ...plan, late });
+    const cluster = createCluster(world, { ...plan, late });
     for (const step of steps) agenda.after(step.at, () => perform(step, cluster, world));
     agenda.runUntil(FAULT_PHASE_MS);
     cluster.heal();

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { drawScripts, planOf } from './lifecycle/plan.ts';
-import { SCRIPTS } from './lifecycle/run.ts';
+import { drawScripts, planOf } from './counter/lifecycle/plan.ts';
+import { SCRIPTS } from './counter/lifecycle/run.ts';
 import { named } from './swarm.ts';
 import { rng } from './world.ts';
 

@@ -1,6 +1,7 @@
 import test from 'ava';
 import type { CounterMessage, PeerMessage } from '../../src/consensus/cluster/messages.ts';
 import type { CounterRegister } from '../../src/consensus/store/store.ts';
+import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import { zero } from '../../src/counter/state/state.ts';
 import { ballot } from '../consensus/paxos/notes.ts';
 import { MemoryDisk } from '../consensus/store/memory-store.ts';
@@ -43,7 +44,7 @@ function sending(message: CounterMessage, disk: Partial<CounterRegister> = {}): 
 
 /** A history in which `low` was chosen and `high` was not. */
 function chosenLow(): History {
-  const history = new History(3);
+  const history = new History(COUNTER_MACHINE, 3);
   history.sent('a', 'hits', { type: 'accept', vote: low });
   for (const node of ['a', 'b'])
     history.sent(node, 'hits', { type: 'accepted', ballot: low.ballot, slot: low.slot });
@@ -75,7 +76,7 @@ test('the "promised" invariant detects a proposal in a ballot that is not durabl
 });
 
 test('a term ballot needs a durable standing promise, both to use it and to promise it', (t) => {
-  const host = { node: 'a', disk: new MemoryDisk('a') };
+  const host = { node: 'a', disk: new MemoryDisk(COUNTER_MACHINE, 'a') };
   const messages: PeerMessage[] = [
     { type: 'prepareAll', ballot: term, after: '', above: null },
     { type: 'promiseAll', ballot: term, after: '', until: null, commitPoint: null, votes: [] },
@@ -87,16 +88,18 @@ test('a term ballot needs a durable standing promise, both to use it and to prom
     },
   ];
   for (const message of messages)
-    t.throws(() => watch(host, message, new History(3), 0), { message: /^(promised|durable): / });
+    t.throws(() => watch(host, message, new History(COUNTER_MACHINE, 3), 0), {
+      message: /^(promised|durable): /,
+    });
   host.disk.shared = { ...host.disk.shared, standing: term };
-  for (const message of messages) t.notThrows(() => watch(host, message, new History(3), 0));
+  for (const message of messages) t.notThrows(() => watch(host, message, new History(COUNTER_MACHINE, 3), 0));
 });
 
 test('slot ranges are checked as the votes that they stand for', (t) => {
   const vote = { ...low, ballot: term };
-  const history = new History(1);
+  const history = new History(COUNTER_MACHINE, 1);
   history.sent('a', 'hits', { type: 'accept', vote });
-  const host = { node: 'a', disk: new MemoryDisk('a') };
+  const host = { node: 'a', disk: new MemoryDisk(COUNTER_MACHINE, 'a') };
   const range = { ballot: term, from: 0, to: 1 };
   const advance = { type: 'advance', ...range, asSent: [range], votes: [], entries: [] } as const;
   t.throws(() => watch(host, advance, history, 0), { message: /^learned: .* hits / });

@@ -1,6 +1,6 @@
 import test from 'ava';
+import { BASIC } from './counter/run.ts';
 import { drawPlan, type Plan } from './plan.ts';
-import { BASIC } from './run.ts';
 import { shrink } from './shrink.ts';
 import { type Simulation, transcribe, violationIn } from './simulation.ts';
 import { Violation } from './violation.ts';

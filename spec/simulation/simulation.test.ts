@@ -1,6 +1,6 @@
 import test from 'ava';
 import { isFull } from '../extent.ts';
-import { runSeed } from './run.ts';
+import { BASIC } from './counter/run.ts';
 
 const SEEDS = isFull ? 2_000 : 150;
 /** Seeds are split across tests to show progress. */
@@ -36,6 +36,8 @@ const EXPECTED_EVENTS = [
   'configure',
   'leader fails',
 ];
+
+const runSeed = (seed: number) => BASIC.run(BASIC.draw(seed));
 
 const happened = new Map<string, number>();
 const sizes = new Set<number>();

@@ -31,6 +31,8 @@ export interface Observer {
 
 export interface Simulation<Plan extends AnyPlan = AnyPlan> {
   draw(seed: number): Plan;
+  /** Like `draw`, but some nodes also lose their disks. */
+  drawWithLostDisks?(seed: number): Plan;
   /** Throws a Violation on failure. */
   run(plan: Plan, observer?: Observer): Report;
   /**

@@ -1,28 +1,30 @@
 /** Reads all counters at once, as an export does. */
 
+import type { Core } from '../../src/consensus/core.ts';
 import { compareVotes, type NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { State, Types } from '../../src/consensus/register/state.ts';
 import type { Snapshot } from '../../src/consensus/store/store.ts';
 import type { SnapshotReply } from '../../src/consensus/sync/snapshots.ts';
-import type { Value } from '../../src/counter/value.ts';
-import type { Core } from '../../src/service/counter-core.ts';
 import { type MemoryDisk, snapshotOf } from '../consensus/store/memory-store.ts';
 import { Violation } from './violation.ts';
 
-export interface Snapshotted {
+export interface Snapshotted<S extends State = State> {
   readonly type: 'snapshot';
   /** The stored value of each counter that exists, even if it has expired. */
-  readonly values: ReadonlyMap<string, Value>;
+  readonly values: ReadonlyMap<string, S>;
   readonly snapshot: Snapshot;
   readonly unresponsive: readonly NodeId[];
 }
 
-export type SnapshotResult = Snapshotted | Exclude<SnapshotReply, { readonly type: 'snapshot' }>;
+export type SnapshotResult<S extends State = State> =
+  | Snapshotted<S>
+  | Exclude<SnapshotReply, { readonly type: 'snapshot' }>;
 
 /** The commit point invariants cover everything up to the commit point, so this checks that there is nothing above it. */
-export function readSnapshot(
+export function readSnapshot<T extends Types>(
   core: Core,
-  disk: MemoryDisk,
-  done: (result: SnapshotResult) => void,
+  disk: MemoryDisk<T>,
+  done: (result: SnapshotResult<T['state']>) => void,
   all = false,
 ): void {
   let snapshot: Snapshot;
@@ -32,7 +34,7 @@ export function readSnapshot(
   };
   const check = (reply: SnapshotReply) => {
     if (reply.type !== 'snapshot') return done(reply);
-    const values = new Map<string, Value>();
+    const values = new Map<string, T['state']>();
     for (const [
       counter,
       {

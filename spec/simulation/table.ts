@@ -1,34 +1,47 @@
-import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from './lifecycle/run.ts';
-import { PLACEMENT } from './partial/placement.ts';
-import { PARTIAL } from './partial/run.ts';
-import { drawChangingPlan, drawExportingPlan, drawHandovers } from './plan.ts';
-import { POLICIES } from './policies/run.ts';
-import { BASIC } from './run.ts';
+/**
+ * The simulations, by the option of `npm run sim` that selects each. A simulation is loaded only when it is run, so that
+ * --plain works without the layers above src/consensus.
+ */
 import type { Simulation } from './simulation.ts';
-import { TIME } from './time.ts';
 
-interface Listed extends Simulation {
-  readonly help: string;
-  readonly drawWithLostDisks?: Simulation['draw'];
-}
-
+/** Each is a module in this folder, the name of its export, and the option's help text. */
 const TABLE = {
-  basic: { ...BASIC, help: 'increment and read under all kinds of faults (the default)' },
-  changes: { ...BASIC, draw: drawChangingPlan, help: 'add, remove and replace nodes' },
-  exports: { ...BASIC, draw: drawExportingPlan, help: 'read from snapshots of all counters' },
-  handovers: { ...BASIC, draw: drawHandovers, help: 'move the leadership and stop nodes gracefully' },
-  time: { ...TIME, help: 'test windows and TTLs with faulty clocks' },
-  partial: { ...PARTIAL, help: 'check progress while a partial failure lasts' },
-  placement: { ...PLACEMENT, help: 'check who leads at real distances, and what a handover costs' },
-  lifecycle: { ...LIFECYCLE, help: 'delete, expire, purge and re-create counters' },
-  entries: { ...ENTRIES, help: 'the same with keys, holds, limits and all-or-nothing requests' },
-  resizes: { ...RESIZES, help: 'the same with holds that are resized' },
-  scripts: { ...SCRIPTS, help: 'the same with scripts, which must also be fair under contention' },
-  policies: { ...POLICIES, help: 'change plans, grant credits and bill closed periods' },
-};
+  basic: ['counter/run.ts', 'BASIC', 'increment and read under all kinds of faults (the default)'],
+  changes: ['counter/run.ts', 'CHANGES', 'add, remove and replace nodes'],
+  exports: ['counter/run.ts', 'EXPORTS', 'read from snapshots of all counters'],
+  handovers: ['counter/run.ts', 'HANDOVERS', 'move the leadership and stop nodes gracefully'],
+  plain: ['plain/run.ts', 'PLAIN', 'all of the above on the core alone, with a state machine that only adds'],
+  time: ['counter/time.ts', 'TIME', 'test windows and TTLs with faulty clocks'],
+  partial: ['counter/partial/run.ts', 'PARTIAL', 'check progress while a partial failure lasts'],
+  placement: [
+    'counter/partial/placement.ts',
+    'PLACEMENT',
+    'check who leads at real distances, and what a handover costs',
+  ],
+  lifecycle: ['counter/lifecycle/run.ts', 'LIFECYCLE', 'delete, expire, purge and re-create counters'],
+  entries: [
+    'counter/lifecycle/run.ts',
+    'ENTRIES',
+    'the same with keys, holds, limits and all-or-nothing requests',
+  ],
+  resizes: ['counter/lifecycle/run.ts', 'RESIZES', 'the same with holds that are resized'],
+  scripts: [
+    'counter/lifecycle/run.ts',
+    'SCRIPTS',
+    'the same with scripts, which must also be fair under contention',
+  ],
+  policies: ['counter/policies/run.ts', 'POLICIES', 'change plans, grant credits and bill closed periods'],
+} as const;
 
 export type SimulationName = keyof typeof TABLE;
 
-/** Each name is an option of `npm run sim`. */
-export const SIMULATIONS: Readonly<Record<SimulationName, Listed>> = TABLE;
 export const SIMULATION_NAMES = Object.keys(TABLE) as SimulationName[];
+
+export function helpOf(name: SimulationName): string {
+  return TABLE[name][2];
+}
+
+export async function loadSimulation(name: SimulationName): Promise<Simulation> {
+  const [path, exported] = TABLE[name];
+  return (await import(`./${path}`))[exported];
+}

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { isFull } from '../extent.ts';
-import { TIME } from './time.ts';
+import { TIME } from './counter/time.ts';
 
 const SEEDS = isFull ? 1_000 : 30;
 

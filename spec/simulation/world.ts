@@ -1,6 +1,8 @@
+import type { Transport } from '../../src/consensus/cluster/messages.ts';
+import type { CoreTracer } from '../../src/consensus/core.ts';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { Types } from '../../src/consensus/register/state.ts';
 import type { Store } from '../../src/consensus/store/store.ts';
-import type { TraceRecorder } from '../../src/service/trace/recorder.ts';
 import { SeededRandom } from '../history/random.ts';
 import type { EventQueue } from './agenda.ts';
 import type { History } from './history.ts';
@@ -28,24 +30,28 @@ export function calmer<Plan extends { readonly faultRates: FaultRates }>(plan: P
   return changes.map((change) => ({ ...plan, faultRates: { ...faultRates, ...change } }));
 }
 
+/** Observes one run of a node: its core, and through wrappers, its writes and its messages. */
+export interface Recorder extends CoreTracer {
+  store(store: Store): Store;
+  transport(transport: Transport): Transport;
+}
+
 /** State shared by all parts of a simulated cluster. */
-export interface World {
+export interface World<T extends Types = Types> {
   readonly nodes: readonly NodeId[];
   /** Machines that belong to no cluster yet. */
   readonly spares: readonly NodeId[];
   /** Whether nodes initially know each other only by address. */
   readonly knowsOnlyAddresses: boolean;
-  /** Whether some increments have a bound. */
-  readonly areBounded: boolean;
   /** The nodes derive cluster time from wall clocks that can be wrong. Otherwise, each uses its own clock. */
   readonly hasWallClocks?: boolean;
   /** Without wall clocks, the time that all nodes share, give or take their `wallError`. */
   readonly clusterTime?: () => number;
   readonly agenda: EventQueue;
-  readonly history: History;
+  readonly history: History<T>;
   readonly journal: Journal | null;
   /** Creates a trace recorder for each run of a node, if tracing is on. */
-  readonly tracing?: ((node: NodeId, store: Store) => TraceRecorder) | undefined;
+  readonly tracing?: ((node: NodeId, store: Store) => Recorder) | undefined;
   faultRates: FaultRates;
   /** One RNG per purpose, so that removing a fault doesn't change the others. */
   rng(purpose: string): SeededRandom;

@@ -1,7 +1,7 @@
 /** Validates trace lines: field types, and names in the formats that `src/service/trace/events.ts` writes. */
 
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
-import { ID_LENGTH } from '../../src/counter/entries/entry.ts';
+import { ID_LENGTH } from '../../src/consensus/register/recent-entries.ts';
 import { KEY_ERRORS } from '../../src/counter/entries/keys.ts';
 import type { CounterEvent, TraceEvent } from '../../src/service/trace/events.ts';
 import type { Line } from './line.ts';

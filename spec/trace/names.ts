@@ -2,9 +2,9 @@
 
 import type { Ballot, VoteId } from '../../src/consensus/paxos/ballot.ts';
 import type { Acks } from '../../src/consensus/register/acks.ts';
-import { ID_LENGTH } from '../../src/counter/entries/entry.ts';
+import { ID_LENGTH } from '../../src/consensus/register/recent-entries.ts';
+import type { BatchNumber } from '../../src/consensus/register/state.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
-import type { BatchNumber } from '../../src/counter/state/state.ts';
 import { type AcksText, ballotText, idText } from '../../src/service/trace/events.ts';
 import { RuleViolation } from './violation.ts';
 

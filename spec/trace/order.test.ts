@@ -1,8 +1,10 @@
 /** An event must reach the trace before its effect becomes visible to others. */
+
 import test from 'ava';
 import type { Transport } from '../../src/consensus/cluster/messages.ts';
 import { NO_ACKS } from '../../src/consensus/register/acks.ts';
 import type { Store } from '../../src/consensus/store/store.ts';
+import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import type { TraceEvent } from '../../src/service/trace/events.ts';
 import { TraceRecorder } from '../../src/service/trace/recorder.ts';
 import { MemoryDisk, MemoryStore } from '../consensus/store/memory-store.ts';
@@ -28,7 +30,7 @@ const REGISTER = { promise: { epoch: 1, term: 0, round: 1, node: 'a' }, vote: nu
 test('a write is traced before it starts, and its flush after it completes', (t) => {
   const { log, tracing, held } = traced();
   const under: (() => void)[] = [];
-  const memory: Store = new MemoryStore(new MemoryDisk('disk'), {
+  const memory: Store = new MemoryStore(new MemoryDisk(COUNTER_MACHINE, 'disk'), {
     complete: (finish) => {
       log.push('the disk writes');
       under.push(finish);

@@ -1,14 +1,15 @@
 /** Records traces of simulated clusters. */
+
 import { nameOf } from '../../src/consensus/cluster/configuration.ts';
 import { firstMembership } from '../../src/consensus/cluster/membership.ts';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { Store } from '../../src/consensus/store/store.ts';
 import type { TraceEvent } from '../../src/service/trace/events.ts';
 import { TraceRecorder } from '../../src/service/trace/recorder.ts';
-import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from '../simulation/lifecycle/run.ts';
+import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from '../simulation/counter/lifecycle/run.ts';
+import { POLICIES } from '../simulation/counter/policies/run.ts';
+import { run } from '../simulation/counter/run.ts';
 import { drawPlan, type Plan } from '../simulation/plan.ts';
-import { POLICIES } from '../simulation/policies/run.ts';
-import { run } from '../simulation/run.ts';
 import type { AnyPlan, Simulation } from '../simulation/simulation.ts';
 import { traceOf } from './read.ts';
 

@@ -11,14 +11,9 @@ import {
   voteId,
 } from '../../src/consensus/paxos/ballot.ts';
 import { compareNumbers } from '../../src/consensus/paxos/message.ts';
+import type { BatchNumber } from '../../src/consensus/register/state.ts';
 import { decodeVerdicts } from '../../src/counter/entries/keys.ts';
-import {
-  type BatchNumber,
-  type Command,
-  type CounterState,
-  type OperationBatch,
-  zero,
-} from '../../src/counter/state/state.ts';
+import { type Command, type CounterState, type OperationBatch, zero } from '../../src/counter/state/state.ts';
 import { digest, idText } from '../../src/service/trace/events.ts';
 import { type Account, openAccount, Recent } from './accounts/account.ts';
 import { ChosenEntries, Rows } from './entries.ts';

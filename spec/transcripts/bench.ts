@@ -2,11 +2,14 @@
  * A few real cores whose clocks, disks and messages the test controls one by one. Heartbeats and membership gossip are the
  * exception: they arrive immediately, and are not reported.
  */
+
 import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
-import type { CoreReply } from '../../src/consensus/engine/requests.ts';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { Acks } from '../../src/consensus/register/acks.ts';
-import type { Core } from '../../src/service/counter-core.ts';
+import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
+import type { CounterTypes } from '../../src/counter/state/state.ts';
+import type { CounterCoreReply } from '../../src/service/api/replies.ts';
+import type { CounterCore } from '../../src/service/counter-core.ts';
 import { TestNode } from '../consensus/engine/test-node.ts';
 import { MemoryDisk } from '../consensus/store/memory-store.ts';
 
@@ -17,12 +20,12 @@ export interface InFlight {
   readonly acks: Acks;
 }
 
-export type Request = (core: Core, done: (reply: CoreReply) => void) => void;
+export type Request = (core: CounterCore, done: (reply: CounterCoreReply) => void) => void;
 
 export interface BenchObserver {
   sent(sent: InFlight): void;
-  replied(node: NodeId, request: number, reply: CoreReply): void;
-  flushed?(node: NodeId, disk: MemoryDisk): void;
+  replied(node: NodeId, request: number, reply: CounterCoreReply): void;
+  flushed?(node: NodeId, disk: MemoryDisk<CounterTypes>): void;
 }
 
 export class Bench {
@@ -30,14 +33,14 @@ export class Bench {
   /** The number that the next request will get. */
   nextRequest = 1;
   readonly #observer: BenchObserver;
-  readonly #disks: ReadonlyMap<NodeId, MemoryDisk>;
+  readonly #disks: ReadonlyMap<NodeId, MemoryDisk<CounterTypes>>;
   readonly #running = new Map<NodeId, TestNode>();
   readonly #cuts = new Set<string>();
   readonly #links = new Set<string>();
 
   constructor(nodes: readonly NodeId[], observer: BenchObserver) {
     this.#observer = observer;
-    this.#disks = new Map(nodes.map((node) => [node, new MemoryDisk(`disk of ${node}`)]));
+    this.#disks = new Map(nodes.map((node) => [node, new MemoryDisk(COUNTER_MACHINE, `disk of ${node}`)]));
     for (const node of nodes) this.#start(node);
     this.#updateLinks();
     this.settle();
@@ -47,7 +50,7 @@ export class Bench {
     return this.#running.has(node);
   }
 
-  disk(node: NodeId): MemoryDisk {
+  disk(node: NodeId): MemoryDisk<CounterTypes> {
     const disk = this.#disks.get(node);
     if (disk === undefined) throw new RangeError(`unknown node ${node}`);
     return disk;

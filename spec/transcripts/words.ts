@@ -1,6 +1,7 @@
 import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
-import type { CoreReply } from '../../src/consensus/engine/requests.ts';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import type { CounterTypes } from '../../src/counter/state/state.ts';
+import type { CounterCoreReply } from '../../src/service/api/replies.ts';
 import { ballotWords, idWords, messageWords, numberWords, voteWords } from '../consensus/paxos/words.ts';
 import type { MemoryDisk } from '../consensus/store/memory-store.ts';
 import { answerWords, counting, pendingWords } from '../counter/words.ts';
@@ -10,12 +11,15 @@ export function inFlightWords({ from, to, message }: InFlight): string {
   return `${from} -> ${to}: ${peerWords(message)}`;
 }
 
-export function replyWords(reply: CoreReply): string {
+export function replyWords(reply: CounterCoreReply): string {
   if (reply.type === 'applied') return `${reply.result.type} at ${reply.result.value.total}`;
   return reply.type === 'counted' || reply.type === 'read' ? answerWords(reply) : reply.type;
 }
 
-export function diskLines(node: NodeId, { shared, counters, allPending }: MemoryDisk): string[] {
+export function diskLines(
+  node: NodeId,
+  { shared, counters, allPending }: MemoryDisk<CounterTypes>,
+): string[] {
   const records = [...counters].map(
     ([counter, { vote, chosen }]) =>
       `  ${counter}: vote ${idWords(vote)}, chosen ${voteWords(chosen, counting)}`,

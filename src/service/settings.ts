@@ -1,7 +1,12 @@
 import { Argument, InvalidArgumentError, Option } from 'commander';
 import { DEFAULT_MAX_ENTRIES, MAX_PRIORITY, MAX_RETENTION_MS, MIN_RETENTION_MS } from '../base/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../base/observe/levels.ts';
-import { canonicalHost, DEFAULT_PORT, parseNode } from '../consensus/cluster/addresses.ts';
+import {
+  canonicalHost,
+  DEFAULT_PORT,
+  type ListenAddress,
+  parseNode,
+} from '../consensus/cluster/addresses.ts';
 import type { Address } from '../consensus/cluster/configuration.ts';
 
 /** The settings of one node. A flag overrides its environment variable, which overrides the default. */
@@ -48,13 +53,6 @@ export interface Settings {
   readonly trace?: string;
   /** One in this many counters is traced. */
   readonly traceSample: number;
-}
-
-export interface ListenAddress {
-  /** `::` means all IPv4 and IPv6 addresses, and `0.0.0.0` means all IPv4 addresses. */
-  readonly host: string;
-  /** With 0, the operating system chooses a free port. */
-  readonly port: number;
 }
 
 /** Whether other machines can use the node without a token. */

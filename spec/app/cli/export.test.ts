@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import test from 'ava';
 import { exportCounters } from '../../../src/app/cli/export.ts';
 import { EXPORTED_PER_TURN } from '../../../src/base/limits.ts';
-import { SEE_RECOVERY } from '../../../src/service/api/reasons.ts';
+import { SEE_RECOVERY } from '../../../src/consensus/membership/results.ts';
 import { eventually, ProcessCluster } from '../../cluster/processes.ts';
 import { exported, serve } from '../../protocols/http/harness.ts';
 import { responding } from '../node/test-service.ts';

@@ -188,6 +188,7 @@ function servedNode(cluster: TestCluster, id: NodeId, calls: string[]): ServedNo
     clock,
     failure: null,
     admission: { rejection: null, claims: { claimant: null } },
+    links: { requestPeer: async () => null },
     admissionWarnings: '',
     isConnecting: false,
     reportOverload: () => 'cluster',

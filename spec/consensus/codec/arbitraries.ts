@@ -5,18 +5,19 @@ import { MAX_HOLD_TTL_MS, MAX_RETENTION_MS, UNLIMITED } from '../../../src/base/
 import { type Ballot, compareVotes, type Vote, type VoteId } from '../../../src/consensus/paxos/ballot.ts';
 import type { Acks } from '../../../src/consensus/register/acks.ts';
 import {
+  ID_LENGTH,
   NO_ENTRIES,
   type RecentEntries,
   stamped,
   withEntry,
 } from '../../../src/consensus/register/recent-entries.ts';
+import type { BatchNumber, Counted } from '../../../src/consensus/register/state.ts';
 import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
 import { type Account, NO_EXPIRY, type Run } from '../../../src/counter/accounts/credits.ts';
 import { type Ledger, PAYERS } from '../../../src/counter/accounts/ledger.ts';
 import type { Terms } from '../../../src/counter/accounts/terms.ts';
 import { DIGEST_LENGTH } from '../../../src/counter/entries/digest.ts';
-import { type Content, encodeContent, ID_LENGTH, type Key } from '../../../src/counter/entries/entry.ts';
+import { type Content, encodeContent, type Key } from '../../../src/counter/entries/entry.ts';
 import { KEY_ERRORS, type KeyVerdict, VerdictWriter } from '../../../src/counter/entries/keys.ts';
 import { type HoldGroup, holdsOf } from '../../../src/counter/holds/hold-groups.ts';
 import { type Bounds, HIGHEST, LOWEST, MODES, withTerms } from '../../../src/counter/limits/bounds.ts';
@@ -27,6 +28,7 @@ import {
   PERIOD_STATUSES,
   restoredMeter,
 } from '../../../src/counter/limits/meters.ts';
+import { counterVote } from '../../../src/counter/machine.ts';
 import type {
   AnyOperation,
   EntryOperation,
@@ -51,9 +53,7 @@ import {
 } from '../../../src/counter/result.ts';
 import {
   type AppliedBatch,
-  type BatchNumber,
   type Command,
-  type Counted,
   type CounterState,
   stateOf,
 } from '../../../src/counter/state/state.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { ByteReader, ByteWriter } from '../../../src/base/bytes.ts';
-import { byName } from '../../../src/consensus/codec/node-table.ts';
 import { decodeBallot, encodeBallot } from '../../../src/consensus/codec/protocol.ts';
+import { BY_NAME } from './numbered.ts';
 
 test('consecutive ballots that differ in one field are decoded correctly, and equal ones share an object', (t) => {
   const ballots = [
@@ -13,9 +13,9 @@ test('consecutive ballots that differ in one field are decoded correctly, and eq
     { epoch: 2, term: 2, round: 2, node: 'b' },
   ];
   const to = new ByteWriter().begin();
-  for (const ballot of ballots) encodeBallot(to, ballot, byName);
+  for (const ballot of ballots) encodeBallot(to, ballot, BY_NAME);
   const from = new ByteReader(to.copied());
-  const decoded = ballots.map(() => decodeBallot(from, byName));
+  const decoded = ballots.map(() => decodeBallot(from, BY_NAME));
   t.deepEqual(decoded, ballots);
   t.is(decoded.at(-1), decoded.at(-2));
 });

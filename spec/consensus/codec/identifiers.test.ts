@@ -2,17 +2,17 @@ import test from 'ava';
 import fc from 'fast-check';
 import { ByteReader, MalformedError } from '../../../src/base/bytes.ts';
 import { MAX_NAME_BYTES, NODE_TABLE_SIZE } from '../../../src/base/limits.ts';
-import { byName } from '../../../src/consensus/codec/node-table.ts';
 import { interned } from '../../../src/consensus/paxos/ballot.ts';
 import * as arbitrary from './arbitraries.ts';
+import { BY_NAME } from './numbered.ts';
 import { fields, written } from './written.ts';
 
 test('a node ID survives an encode and decode round trip', (t) => {
   fc.assert(
     fc.property(arbitrary.node, (node) => {
-      const bytes = written((to) => byName.encode(to, node));
+      const bytes = written((to) => BY_NAME.encode(to, node));
       t.deepEqual(bytes, fields(0, node));
-      t.is(byName.decode(new ByteReader(bytes), 'node'), node);
+      t.is(BY_NAME.decode(new ByteReader(bytes), 'node'), node);
     }),
   );
 });
@@ -20,10 +20,10 @@ test('a node ID survives an encode and decode round trip', (t) => {
 test('a UUID takes 16 bytes and a tag, and any other spelling of it stays text', (t) => {
   fc.assert(
     fc.property(fc.uuid(), (uuid) => {
-      const bytes = written((to) => byName.encode(to, uuid));
+      const bytes = written((to) => BY_NAME.encode(to, uuid));
       t.is(bytes.toString('hex'), `01${uuid.replaceAll('-', '')}`);
       for (const node of [uuid, uuid.toUpperCase(), `${uuid}\n`, ` ${uuid}`, uuid.replace('-', '')])
-        t.is(byName.decode(new ByteReader(written((to) => byName.encode(to, node))), 'node'), node);
+        t.is(BY_NAME.decode(new ByteReader(written((to) => BY_NAME.encode(to, node))), 'node'), node);
     }),
   );
 });
@@ -40,7 +40,7 @@ test('UUIDs that collide in the cache, or that overflow it, are decoded correctl
   );
   const nodes = [...colliding, ...colliding, ...many, ...colliding];
   t.deepEqual(
-    nodes.map((node) => byName.decode(new ByteReader(written((to) => byName.encode(to, node))), 'node')),
+    nodes.map((node) => BY_NAME.decode(new ByteReader(written((to) => BY_NAME.encode(to, node))), 'node')),
     nodes,
   );
 });
@@ -57,6 +57,6 @@ test('a node number, a truncated UUID, a missing name and an oversized name are 
     fields(0, 'x'.repeat(MAX_NAME_BYTES + 1)),
     fields(),
   ]) {
-    t.throws(() => byName.decode(new ByteReader(bytes), 'node'), { instanceOf: MalformedError });
+    t.throws(() => BY_NAME.decode(new ByteReader(bytes), 'node'), { instanceOf: MalformedError });
   }
 });

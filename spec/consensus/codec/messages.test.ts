@@ -7,11 +7,11 @@ import type { ClockMessage } from '../../../src/consensus/cluster/clocks.ts';
 import type { PeerMessage } from '../../../src/consensus/cluster/messages.ts';
 import { FrameDecoder, HEADER_BYTES } from '../../../src/consensus/codec/frame.ts';
 import * as codec from '../../../src/consensus/codec/messages.ts';
-import { byName } from '../../../src/consensus/codec/node-table.ts';
 import { MAX_SLOTS_PER_RANGE } from '../../../src/consensus/codec/term-messages.ts';
 import { OLDEST_VERSION } from '../../../src/consensus/register/version.ts';
-import { counterVote, withId } from '../../../src/consensus/register/vote.ts';
+import { withId } from '../../../src/consensus/register/vote.ts';
 import { MAX_FRAME_BYTES } from '../../../src/consensus/transport/channel.ts';
+import { COUNTER_MACHINE, counterVote } from '../../../src/counter/machine.ts';
 import { zero } from '../../../src/counter/state/state.ts';
 import { isFull } from '../../extent.ts';
 import { memberMessage } from '../transport/member-messages.ts';
@@ -26,9 +26,10 @@ import {
 } from '../transport/messages.ts';
 import { numbered } from '../transport/nodes.ts';
 import { acks } from './arbitraries.ts';
+import { BY_NAME } from './numbered.ts';
 import { fields } from './written.ts';
 
-const { encodeOne } = codec;
+const encodeOne = (message: PeerMessage) => codec.encodeOne(message, COUNTER_MACHINE);
 const joinFrame = (encoded: readonly Buffer[]) => codec.joinFrame(encoded, nodes);
 const encodeFrame = (messages: readonly PeerMessage[]) => codec.encodeFrame(messages, nodes).frame;
 
@@ -339,7 +340,7 @@ test('clock probes and readings survive the codec, and a wall clock before 1970 
   const received: ClockMessage[] = [];
   for (const message of [...sent, { ...reading, wall: -1 }]) {
     const clocks = { ...IGNORING, time: (one: ClockMessage) => received.push(one) };
-    t.deepEqual(codec.decodeFrame(codec.clockFrame(message).subarray(HEADER_BYTES), byName, clocks), []);
+    t.deepEqual(codec.decodeFrame(codec.clockFrame(message).subarray(HEADER_BYTES), BY_NAME, clocks), []);
   }
   t.deepEqual(received, [...sent, { ...reading, wall: 0 }]);
 });

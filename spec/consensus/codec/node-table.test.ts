@@ -2,8 +2,10 @@ import test from 'ava';
 import fc from 'fast-check';
 import { ByteReader, MalformedError } from '../../../src/base/bytes.ts';
 import { NODE_TABLE_SIZE } from '../../../src/base/limits.ts';
-import { byName, NodeTable } from '../../../src/consensus/codec/node-table.ts';
+import { NodeTable } from '../../../src/consensus/codec/node-table.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { uuidOrText } from './arbitraries.ts';
+import { BY_NAME } from './numbered.ts';
 import { fields, written } from './written.ts';
 
 function encode(table: NodeTable, nodes: readonly string[]): Buffer {
@@ -16,7 +18,7 @@ function decode(table: NodeTable, bytes: Buffer): string[] {
 }
 
 test("a node's ID is sent once, and takes one byte afterward", (t) => {
-  const [one, other] = [new NodeTable(), new NodeTable()];
+  const [one, other] = [new NodeTable(COUNTER_MACHINE), new NodeTable(COUNTER_MACHINE)];
   const nodes = ['0b1f7a52-6a5c-4f0e-9d0f-2f5a4a8f2f11', ''];
   const [first, second] = [encode(one, nodes), encode(one, nodes)];
   t.deepEqual(first, fields(2, 2, 0, 1, Buffer.from('0b1f7a526a5c4f0e9d0f2f5a4a8f2f11', 'hex'), 2, 1, 0, ''));
@@ -31,7 +33,7 @@ test('node IDs decode correctly after the table fills up, and after a frame that
   const almostAll = Array.from({ length: NODE_TABLE_SIZE - 2 }, (_, at) => String(at));
   fc.assert(
     fc.property(frames, (some) => {
-      const [sender, receiver] = [new NodeTable(), new NodeTable()];
+      const [sender, receiver] = [new NodeTable(COUNTER_MACHINE), new NodeTable(COUNTER_MACHINE)];
       decode(receiver, encode(sender, almostAll));
       for (const { nodes, isSent } of some) {
         const bytes = encode(sender, nodes);
@@ -46,7 +48,13 @@ test('node IDs decode correctly after the table fills up, and after a frame that
 test('a table also decodes IDs that are spelled out', (t) => {
   fc.assert(
     fc.property(uuidOrText, (node) => {
-      t.is(new NodeTable().decode(new ByteReader(written((to) => byName.encode(to, node))), 'node'), node);
+      t.is(
+        new NodeTable(COUNTER_MACHINE).decode(
+          new ByteReader(written((to) => BY_NAME.encode(to, node))),
+          'node',
+        ),
+        node,
+      );
     }),
   );
 });
@@ -61,6 +69,6 @@ for (const [what, bytes, message] of [
   ['is announced without an ID', fields(1, 2, 0, 3), /^node: expected an integer below 2, found 3$/],
 ] as const) {
   test(`a node number that ${what} is malformed`, (t) => {
-    t.throws(() => decode(new NodeTable(), bytes), { instanceOf: MalformedError, message });
+    t.throws(() => decode(new NodeTable(COUNTER_MACHINE), bytes), { instanceOf: MalformedError, message });
   });
 }

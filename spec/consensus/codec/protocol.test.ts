@@ -3,24 +3,26 @@ import test from 'ava';
 import fc from 'fast-check';
 import { ByteReader, type ByteWriter, MalformedError } from '../../../src/base/bytes.ts';
 import { KEYS_PER_BATCH } from '../../../src/base/limits.ts';
-import { byName } from '../../../src/consensus/codec/node-table.ts';
 import * as codec from '../../../src/consensus/codec/protocol.ts';
-import { decodeNumber, encodeNumber } from '../../../src/consensus/codec/protocol.ts';
+import { ID_LENGTH } from '../../../src/consensus/register/recent-entries.ts';
+import { decodeNumber, encodeNumber } from '../../../src/consensus/register/state.ts';
 import { OLDEST_VERSION } from '../../../src/consensus/register/version.ts';
-import { decodeContent, encodeContent, ID_LENGTH } from '../../../src/counter/entries/entry.ts';
+import { decodeContent, encodeContent } from '../../../src/counter/entries/entry.ts';
 import { decodeVerdicts } from '../../../src/counter/entries/keys.ts';
+import { decodeCommand, encodeCommand } from '../../../src/counter/state/command-format.ts';
 import * as arbitrary from './arbitraries.ts';
+import { BY_NAME } from './numbered.ts';
 import { fields, written } from './written.ts';
 
-type Encode<T> = (to: ByteWriter, value: T, nodes: typeof byName) => void;
-type Decode<T> = (from: ByteReader, nodes: typeof byName) => T;
+type Encode<T> = (to: ByteWriter, value: T, nodes: typeof BY_NAME) => void;
+type Decode<T> = (from: ByteReader, nodes: typeof BY_NAME) => T;
 
 function roundTrip<T>(title: string, values: fc.Arbitrary<T>, encode: Encode<T>, decode: Decode<T>): void {
   test(`${title}: survives a round trip, and decoding consumes exactly its bytes`, (t) => {
     fc.assert(
       fc.property(values, (value) => {
-        const from = new ByteReader(written((to) => encode(to, value, byName)));
-        t.deepEqual(decode(from, byName), value);
+        const from = new ByteReader(written((to) => encode(to, value, BY_NAME)));
+        t.deepEqual(decode(from, BY_NAME), value);
         t.true(from.isAtEnd);
       }),
     );
@@ -31,8 +33,8 @@ function roundTrip<T>(title: string, values: fc.Arbitrary<T>, encode: Encode<T>,
       fc.property(fc.uint8Array(), (given) => {
         const bytes = Buffer.from(given);
         try {
-          const value = decode(new ByteReader(bytes), byName);
-          const again = written((to) => encode(to, value, byName));
+          const value = decode(new ByteReader(bytes), BY_NAME);
+          const again = written((to) => encode(to, value, BY_NAME));
           t.deepEqual(bytes.subarray(0, again.length), again);
         } catch (error) {
           t.true(error instanceof MalformedError, String(error));
@@ -46,7 +48,7 @@ roundTrip('ballot', arbitrary.ballot, codec.encodeBallot, codec.decodeBallot);
 roundTrip('ballot and slot', arbitrary.voteId, codec.encodeVoteId, codec.decodeVoteId);
 roundTrip('vote', arbitrary.vote, codec.encodeVote, codec.decodeVote);
 roundTrip('batch number', arbitrary.batchNumber, encodeNumber, decodeNumber);
-roundTrip('command', arbitrary.command, codec.encodeCommand, codec.decodeCommand);
+roundTrip('command', arbitrary.command, encodeCommand, decodeCommand);
 roundTrip('ack numbers', arbitrary.acks, codec.encodeAcks, codec.decodeAcks);
 
 test('entries and verdicts survive a round trip', (t) => {
@@ -70,57 +72,52 @@ for (const [what, decode, encoded, message] of [
     fields(0, OLDEST_VERSION, 0, 0, 2, 0, 'a', 1, 1, 0, 'a', 1, 2),
     /^ack numbers: expected each origin once, found "a"$/,
   ],
-  [
-    'a batch without an amount',
-    codec.decodeCommand,
-    fields(0, 0, 'a', 1, 1),
-    /^batch amount: expected more bytes/,
-  ],
+  ['a batch without an amount', decodeCommand, fields(0, 0, 'a', 1, 1), /^batch amount: expected more bytes/],
   [
     'an unknown condition',
-    codec.decodeCommand,
+    decodeCommand,
     fields(1, 0, 'a', 1, 1, 1, 2, 0, 1, 8),
     /^condition: expected an integer below 8, found 8$/,
   ],
   [
     'an expiry beyond MAX_TIME_MS',
-    codec.decodeCommand,
+    decodeCommand,
     fields(1, 0, 'a', 1, 1, 1, 2, 3, 2 ** 52),
     /^expiry time: expected an integer below 4503599627370496, found 4503599627370496$/,
   ],
   [
     'an unknown kind of operation',
-    codec.decodeCommand,
+    decodeCommand,
     fields(1, 0, 'a', 1, 1, 1, 99),
     /^operation code: .* found 99$/,
   ],
   [
     'an operation on a hold without a key',
-    codec.decodeCommand,
+    decodeCommand,
     fields(1, 0, 'a', 1, 1, 1, 11),
     /^operation: expected a key/,
   ],
   [
     'a batch with too many keys',
-    codec.decodeCommand,
+    decodeCommand,
     fields(1, 0, 'a', 1, 1, 0, KEYS_PER_BATCH + 1),
     /^keys in a batch/,
   ],
   [
     'a fifth limit',
-    codec.decodeCommand,
+    decodeCommand,
     fields(ADD, 10, ...Array(5).fill(fields(0, 2, 9)), 0, 0, 0),
     /^rate limits: expected an integer below 10/,
   ],
   [
     'a window of no length',
-    codec.decodeCommand,
+    decodeCommand,
     fields(ADD, 1, 0, 2, 0),
     /^length of a limit: expected at least 1/,
   ],
   [
     'a bucket that never refills',
-    codec.decodeCommand,
+    decodeCommand,
     fields(ADD, 1, 2, 2, 9, 0),
     /^rate of a bucket: expected at least 1/,
   ],
@@ -133,7 +130,7 @@ for (const [what, decode, encoded, message] of [
   ['empty input', codec.decodeVote, fields(), /^ballot epoch: expected more bytes/],
 ] as const) {
   test(`${what} is malformed, and the error names the field`, (t) => {
-    t.throws(() => decode(new ByteReader(encoded), byName), { instanceOf: MalformedError, message });
+    t.throws(() => decode(new ByteReader(encoded), BY_NAME), { instanceOf: MalformedError, message });
   });
 }
 
@@ -141,8 +138,8 @@ test('a received state stays encoded until it is used, so that a full inbox fits
   const reads = mock.method(ByteReader, 'ofLatin1').mock;
   t.teardown(() => reads.restore());
   for (const vote of fc.sample(arbitrary.vote, { seed: 1 })) {
-    const bytes = written((to) => codec.encodeVote(to, vote, byName));
-    const received = codec.decodeVote(new ByteReader(bytes), byName);
+    const bytes = written((to) => codec.encodeVote(to, vote, BY_NAME));
+    const received = codec.decodeVote(new ByteReader(bytes), BY_NAME);
     reads.resetCalls();
     t.deepEqual(received.state, vote.state);
     t.is(reads.callCount(), 1);

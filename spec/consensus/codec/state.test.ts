@@ -2,26 +2,20 @@ import test from 'ava';
 import fc from 'fast-check';
 import { ByteReader, MalformedError } from '../../../src/base/bytes.ts';
 import { MAX_ENTRY_BYTES, MAX_LINES, MAX_STORED_METERS, MAX_TIME_MS } from '../../../src/base/limits.ts';
-import { byName } from '../../../src/consensus/codec/node-table.ts';
 import { decodeRows, encodeRows } from '../../../src/consensus/codec/protocol.ts';
 import { EMPTY_REGISTER } from '../../../src/consensus/paxos/message.ts';
-import { rowsAbove } from '../../../src/consensus/register/recent-entries.ts';
-import {
-  counterVote,
-  dueAt,
-  encodedState,
-  entriesOf,
-  readVote,
-  withId,
-} from '../../../src/consensus/register/vote.ts';
-import { encodeContent, ID_LENGTH } from '../../../src/counter/entries/entry.ts';
+import { ID_LENGTH, rowsAbove } from '../../../src/consensus/register/recent-entries.ts';
+import { dueAt, encodedState, entriesOf, readVote, withId } from '../../../src/consensus/register/vote.ts';
+import { encodeContent } from '../../../src/counter/entries/entry.ts';
 import { MAX_HOLD_GROUPS } from '../../../src/counter/holds/hold-groups.ts';
+import { COUNTER_MACHINE, counterVote, decodeState } from '../../../src/counter/machine.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { apply, type CounterState, deadAt, zero } from '../../../src/counter/state/state.ts';
-import { decodeState, dueTimeOf, encodeState } from '../../../src/counter/state/state-format.ts';
+import { encodeState } from '../../../src/counter/state/state-format.ts';
 import { digest } from '../../../src/service/trace/events.ts';
 import { at, NO_ROWS, opsBatch } from '../../counter/batches.ts';
 import * as arbitrary from './arbitraries.ts';
+import { BY_NAME } from './numbered.ts';
 import { fields, written } from './written.ts';
 
 const origin = '0b1f7a52-6a5c-4f0e-9d0f-2f5a4a8f2f11';
@@ -29,7 +23,7 @@ const ballot = { epoch: 1, term: 1, round: 0, node: origin };
 const NOW = 1_800_000_000_000;
 
 function received(state: CounterState) {
-  return readVote(ByteReader.ofLatin1(encodeState(state)), ballot, 1);
+  return readVote(COUNTER_MACHINE, ByteReader.ofLatin1(encodeState(state)), ballot, 1);
 }
 
 function sumOf(amount: bigint): CounterState {
@@ -40,8 +34,8 @@ test('a state survives a round trip, with the same digest in a trace', (t) => {
   fc.assert(
     fc.property(arbitrary.state, (state) => {
       const encoded = encodeState(state);
-      const vote = readVote(ByteReader.ofLatin1(`less${encoded}more`).seek(4), ballot, 1);
-      t.is(encodedState(vote), encoded);
+      const vote = readVote(COUNTER_MACHINE, ByteReader.ofLatin1(`less${encoded}more`).seek(4), ballot, 1);
+      t.is(encodedState(COUNTER_MACHINE, vote), encoded);
       t.deepEqual(entriesOf(vote), state.entries);
       t.deepEqual(decodeState(encoded), state);
       t.is(digest(decodeState(encoded)), digest(state));
@@ -68,8 +62,8 @@ function unlessMalformed<T>(read: () => T): T | null {
 
 /** Unpacks the recent entries, which a node may have to send to a peer as rows. */
 function sendRows({ entries }: CounterState): void {
-  const bytes = written((to) => encodeRows(to, rowsAbove(entries, 'apples', null), byName));
-  decodeRows(new ByteReader(bytes), byName);
+  const bytes = written((to) => encodeRows(to, rowsAbove(entries, 'apples', null), BY_NAME));
+  decodeRows(new ByteReader(bytes), BY_NAME);
 }
 
 test('validation accepts exactly what decoding accepts, and an accepted state never throws later', (t) => {
@@ -81,13 +75,18 @@ test('validation accepts exactly what decoding accepts, and an accepted state ne
       for (const variant of variants) {
         const bytes = Buffer.from(encodeState(original), 'latin1');
         for (const [offset, value] of variant) bytes[offset % bytes.length] = value;
-        const valid = unlessMalformed(() => encodedState(readVote(new ByteReader(bytes), ballot, 1)));
+        const valid = unlessMalformed(() =>
+          encodedState(COUNTER_MACHINE, readVote(COUNTER_MACHINE, new ByteReader(bytes), ballot, 1)),
+        );
         const whole = bytes.toString('latin1');
         t.is(unlessMalformed(() => decodeState(whole)) !== null, valid === whole);
         seen[valid === null ? 'rejected' : 'accepted'] += 1;
         if (valid === null) continue;
         const state = decodeState(valid);
-        dueTimeOf(valid);
+        dueAt(COUNTER_MACHINE, {
+          ...EMPTY_REGISTER,
+          chosen: readVote(COUNTER_MACHINE, new ByteReader(bytes), ballot, 1),
+        });
         sendRows(state);
         t.is(encodeState(decodeState(encodeState(state))), encodeState(state));
       }
@@ -125,7 +124,7 @@ test('any command that decodes can be applied to any state that decodes, whateve
         const stored = { ...NO_ROWS, commitPoint: { ballot: highest, slot: 0 }, get };
         const timely = command.type === 'ops' ? { ...command, time: now } : command;
         const next = counterVote(highest, Number.MAX_SAFE_INTEGER, apply(state, timely, at(now, stored)));
-        t.notThrows(() => decodeState(encodedState(next)));
+        t.notThrows(() => decodeState(encodedState(COUNTER_MACHINE, next)));
       },
     ),
     { numRuns: 300 },
@@ -244,19 +243,24 @@ for (const [what, bytes, message] of [
 ] as const) {
   test(`a state with ${what} is rejected on arrival`, (t) => {
     const error = { instanceOf: MalformedError, message };
-    t.throws(() => readVote(new ByteReader(bytes), ballot, 1), error);
+    t.throws(() => readVote(COUNTER_MACHINE, new ByteReader(bytes), ballot, 1), error);
     t.throws(() => decodeState(bytes.toString('latin1')), error);
   });
 }
 
 test('an origin can have both a sum and a batch', (t) => {
-  const { origins, batches } = readVote(new ByteReader(fields(TWO, 4, sum, batch)), ballot, 1).state;
+  const { origins, batches } = readVote(
+    COUNTER_MACHINE,
+    new ByteReader(fields(TWO, 4, sum, batch)),
+    ballot,
+    1,
+  ).state;
   t.deepEqual([origins.nodes, batches.map((one) => one.origin)], [['a'], ['a']]);
 });
 
 test('a received vote keeps its state after the receive buffer is reused', (t) => {
   const bytes = Buffer.from(encodeState(sumOf(5n)), 'latin1');
-  const vote = readVote(new ByteReader(bytes), ballot, 1);
+  const vote = readVote(COUNTER_MACHINE, new ByteReader(bytes), ballot, 1);
   bytes.fill(0);
   t.deepEqual(vote.state, sumOf(5n));
 });
@@ -278,15 +282,15 @@ test('a state is decoded once, also for the votes that withId derives from it', 
 
 test('a vote that is a plain object is encoded like any other', (t) => {
   const plain = { ballot, slot: 1, state: sumOf(5n) };
-  t.is(encodedState(plain), encodedState(received(plain.state)));
-  t.deepEqual(withId(plain, plain), received(plain.state));
+  t.is(encodedState(COUNTER_MACHINE, plain), encodedState(COUNTER_MACHINE, received(plain.state)));
+  t.deepEqual(withId(plain, { ballot, slot: 2 }), { ...plain, slot: 2 });
 });
 
 test('a record is due when its chosen state may be dead, or at once if it has none', (t) => {
-  t.is(dueAt(EMPTY_REGISTER), 0);
+  t.is(dueAt(COUNTER_MACHINE, EMPTY_REGISTER), 0);
   fc.assert(
     fc.property(arbitrary.state, (state) => {
-      t.is(dueAt({ ...EMPTY_REGISTER, chosen: received(state) }), deadAt(state));
+      t.is(dueAt(COUNTER_MACHINE, { ...EMPTY_REGISTER, chosen: received(state) }), deadAt(state));
     }),
   );
 });
@@ -294,5 +298,5 @@ test('a record is due when its chosen state may be dead, or at once if it has no
 test('the due time of a long state is read correctly after the longest head', (t) => {
   const ttl = { from: 0, ends: MAX_TIME_MS - 1 };
   const state = { ...zero, total: 10n ** 1_000n, exists: true, ttl, era: 1 };
-  t.is(dueTimeOf(encodeState(state)), deadAt(state));
+  t.is(dueAt(COUNTER_MACHINE, { ...EMPTY_REGISTER, chosen: received(state) }), deadAt(state));
 });

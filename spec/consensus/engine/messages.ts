@@ -2,7 +2,7 @@
 
 import type { CounterMessage, PeerMessage } from '../../../src/consensus/cluster/messages.ts';
 import type { NodeId, Vote } from '../../../src/consensus/paxos/ballot.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
+import { counterVote } from '../../../src/counter/machine.ts';
 import { apply, type CounterState, zero } from '../../../src/counter/state/state.ts';
 import { at } from '../../counter/batches.ts';
 import { ballot, id as idOf } from '../paxos/notes.ts';

@@ -35,7 +35,7 @@ test('no node reads a counter or an entry before its pages are in memory', (t) =
   const disks = ['a', 'b', 'c'].map((node) => evict(cluster, node));
   const { core } = cluster.testNode('b');
   const operation = keyed(int64Add(1n), 'key');
-  core.prefetcher.request('x', [operation], () => core.apply('x', operation, () => {}));
+  core.prefetcher.request('x', [operation.key.id], () => core.apply('x', operation, () => {}));
   for (let tick = 0; tick < 50; tick += 1) {
     for (const { finish } of [...disks, ...disks]) finish();
     cluster.tick(1);
@@ -68,8 +68,8 @@ test('a write whose counter and key are in memory does not wait for the pages of
   store.isRecent = () => true;
   store.isRecentEntry = (key) => key.endsWith(known.key.id);
   const order: string[] = [];
-  core.prefetcher.request('x', [unknown], () => order.push('x'));
-  core.prefetcher.request('y', [known], () => order.push('y'));
+  core.prefetcher.request('x', [unknown.key.id], () => order.push('x'));
+  core.prefetcher.request('y', [known.key.id], () => order.push('y'));
   t.deepEqual(order, ['y']);
   finish();
   t.deepEqual(order, ['y', 'x']);

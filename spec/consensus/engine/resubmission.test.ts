@@ -1,6 +1,7 @@
 import test from 'ava';
 import { LAZY_FLUSH_TICKS, MAX_ADAPTIVE_TIMEOUT_TICKS } from '../../../src/base/limits.ts';
 import { MAX_CONCURRENT_RESUBMISSIONS } from '../../../src/consensus/engine/resubmission.ts';
+import type { CounterTypes } from '../../../src/counter/state/state.ts';
 import type { MemoryDisk } from '../store/memory-store.ts';
 import { TestCluster, typeOf } from './test-cluster.ts';
 import { instanceOn, TestNode } from './test-node.ts';
@@ -8,7 +9,7 @@ import { instanceOn, TestNode } from './test-node.ts';
 const MANY = Array.from({ length: MAX_CONCURRENT_RESUBMISSIONS + 20 }, (_, i) => `counter-${i}`);
 
 /** The disk of an isolated node that has acknowledged one increment per counter with 202. */
-function diskWithRecords(counters: readonly string[]): MemoryDisk {
+function diskWithRecords(counters: readonly string[]): MemoryDisk<CounterTypes> {
   const testNode = new TestNode();
   for (const counter of counters) testNode.increment(counter, 5);
   testNode.quiet();

@@ -6,6 +6,8 @@ import type { PeerMessage } from '../../../src/consensus/cluster/messages.ts';
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { PROGRESS_HEARTBEAT_TICKS } from '../../../src/consensus/sync/election.ts';
 import { ADVANCE_INTERVAL_TICKS } from '../../../src/consensus/sync/term.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
+import type { CounterTypes } from '../../../src/counter/state/state.ts';
 import { MemoryDisk } from '../store/memory-store.ts';
 import { type Frame, instanceOn, TestNode, type TestNodeOptions } from './test-node.ts';
 
@@ -34,11 +36,11 @@ export class TestCluster {
   constructor(
     nodes: readonly NodeId[],
     options: Options = {},
-    disks: Readonly<Record<NodeId, MemoryDisk>> = {},
+    disks: Readonly<Record<NodeId, MemoryDisk<CounterTypes>>> = {},
   ) {
     this.#options = options;
     for (const self of nodes) {
-      const disk = disks[self] ?? new MemoryDisk(`disk of ${self}`);
+      const disk = disks[self] ?? new MemoryDisk(COUNTER_MACHINE, `disk of ${self}`);
       this.nodes.set(self, new TestNode({ ...options, self, nodes, disk }));
     }
   }
@@ -82,7 +84,10 @@ export class TestCluster {
     this.quiet();
     for (const self of nodes.filter((one) => !this.nodes.has(one))) {
       const membership = invited(self, self, core.members.membership);
-      this.nodes.set(self, new TestNode({ self, membership, disk: new MemoryDisk(`disk of ${self}`) }));
+      this.nodes.set(
+        self,
+        new TestNode({ self, membership, disk: new MemoryDisk(COUNTER_MACHINE, `disk of ${self}`) }),
+      );
     }
   }
 

@@ -1,17 +1,19 @@
 /** A single core whose disk, network and clock are driven by the test. */
 
-import { GROUP_COMMIT_SIZE } from '../../../src/app/node/cluster-node.ts';
 import { DEFAULT_MAX_ENTRIES } from '../../../src/base/limits.ts';
 import type { Instance } from '../../../src/consensus/cluster/instance.ts';
 import type { Membership } from '../../../src/consensus/cluster/membership.ts';
 import type { PeerMessage, Transport } from '../../../src/consensus/cluster/messages.ts';
-import type { CoreReply } from '../../../src/consensus/engine/requests.ts';
+import { GROUP_COMMIT_SIZE } from '../../../src/consensus/engine/group-commit.ts';
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import type { Acks } from '../../../src/consensus/register/acks.ts';
 import { type ClusterVersion, LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import type { Store, StoreWrite } from '../../../src/consensus/store/store.ts';
 import { ABSENT_VOTER_TIMEOUT_MS } from '../../../src/consensus/sync/purge.ts';
-import { Core } from '../../../src/service/counter-core.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
+import type { CounterTypes } from '../../../src/counter/state/state.ts';
+import type { CounterCoreReply } from '../../../src/service/api/replies.ts';
+import { CounterCore } from '../../../src/service/counter-core.ts';
 import type { TraceRecorder } from '../../../src/service/trace/recorder.ts';
 import { answerWords, counting } from '../../counter/words.ts';
 import { synchronizedClock } from '../cluster/clock.ts';
@@ -28,7 +30,7 @@ export interface TestNodeOptions {
   /** Defaults to the membership of a freshly bootstrapped node. */
   readonly membership?: Membership;
   /** The disk of a previous run. */
-  readonly disk?: MemoryDisk;
+  readonly disk?: MemoryDisk<CounterTypes>;
   /** Replaces `TestNode.time` as the source of cluster time. */
   readonly clock?: { readonly now: number };
   readonly minority?: 'accept' | 'reject';
@@ -56,9 +58,9 @@ interface InFlightWrite {
 }
 
 export class TestNode {
-  readonly disk: MemoryDisk;
+  readonly disk: MemoryDisk<CounterTypes>;
   readonly store: MemoryStore;
-  readonly core: Core;
+  readonly core: CounterCore;
   readonly supportedVersion: ClusterVersion;
   readonly writes: StoreWrite[] = [];
   readonly failures: Error[] = [];
@@ -85,7 +87,7 @@ export class TestNode {
     } = options;
     this.supportedVersion = options.supportedVersion ?? LATEST_VERSION;
     this.clock = synchronizedClock(() => options.clock?.now ?? this.time);
-    this.disk = options.disk ?? new MemoryDisk(`disk of ${self}`);
+    this.disk = options.disk ?? new MemoryDisk(COUNTER_MACHINE, `disk of ${self}`);
     this.store = new MemoryStore(this.disk, {
       complete: (finish, fail) => {
         this.#inFlight = { finish, fail };
@@ -98,7 +100,7 @@ export class TestNode {
     };
     const tracing = options.tracing?.(self, this.store);
     const transport: Transport = { send: (to, messages, acks) => this.frames.push({ to, messages, acks }) };
-    this.core = new Core({
+    this.core = new CounterCore({
       membership: this.store.membership ?? options.membership ?? membershipOf(self, nodes),
       store: tracing?.store(this.store) ?? this.store,
       transport: tracing?.transport(transport) ?? transport,
@@ -203,7 +205,7 @@ export class TestNode {
     });
   }
 
-  #answer(name: string, reply: CoreReply): void {
+  #answer(name: string, reply: CounterCoreReply): void {
     const { type } = reply;
     const words =
       type === 'overloaded' ||

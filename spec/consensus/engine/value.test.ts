@@ -1,7 +1,7 @@
 import test from 'ava';
 import { LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS } from '../../../src/base/limits.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
 import { ADVANCE_INTERVAL_TICKS } from '../../../src/consensus/sync/term.ts';
+import { counterVote } from '../../../src/counter/machine.ts';
 import { zero } from '../../../src/counter/state/state.ts';
 import { ballot } from '../paxos/notes.ts';
 import { accept, chosen, learn } from './messages.ts';

@@ -2,6 +2,7 @@
  * Complete nodes inside the test process, with real links and routes, in-memory stores, and connections that can be
  * cut.
  */
+
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -12,6 +13,8 @@ import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS, TICK_MS } from '../../../src/bas
 import { NO_CREDENTIALS } from '../../../src/base/security/credentials.ts';
 import { type OpenOptions, Security } from '../../../src/base/security/security.ts';
 import { Links } from '../../../src/consensus/transport/links.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
+import type { CounterTypes } from '../../../src/counter/state/state.ts';
 import { createHandler } from '../../../src/protocols/http/app.ts';
 import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
@@ -48,7 +51,7 @@ class Cables extends Security {
 
 /** Hosts one node, and keeps its port while the node is stopped. */
 export class Machine {
-  disk = new MemoryDisk(randomUUID());
+  disk = new MemoryDisk(COUNTER_MACHINE, randomUUID());
   access: Access = NO_TOKENS;
   /** Sent with each request. */
   headers: Record<string, string> = {};
@@ -106,6 +109,7 @@ export class Machine {
       listening: () => ({ host: '127.0.0.1', port }),
       createLinks: (listener) =>
         new Links({
+          machine: COUNTER_MACHINE,
           gauges: STOPPED_GAUGES,
           log,
           random: Math.random,
@@ -146,16 +150,16 @@ export class Machine {
   }
 
   /** Restarts the node, by default on an empty disk. */
-  async startOn(disk = new MemoryDisk(randomUUID())): Promise<void> {
+  async startOn(disk = new MemoryDisk(COUNTER_MACHINE, randomUUID())): Promise<void> {
     await this.stop();
     this.disk = disk;
     await this.start();
   }
 
-  copyOfDisk(): MemoryDisk {
+  copyOfDisk(): MemoryDisk<CounterTypes> {
     const { identity, counters, allPending } = this.disk;
     const maps = { counters: new Map(counters), allPending: new Map(allPending) };
-    return Object.assign(new MemoryDisk(identity), this.disk, maps);
+    return Object.assign(new MemoryDisk(COUNTER_MACHINE, identity), this.disk, maps);
   }
 
   /** Returns the status and the body as one string. */

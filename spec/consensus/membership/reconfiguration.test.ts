@@ -4,9 +4,9 @@ import type { AddressInfo } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import { Reconfiguration } from '../../../src/consensus/membership/reconfiguration.ts';
+import type { ConfigResult } from '../../../src/consensus/membership/results.ts';
 import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { configResponse } from '../../../src/protocols/http/routes/config.ts';
-import type { ConfigResult } from '../../../src/service/api/service.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { cut, machines } from './machines.ts';
 

@@ -1,10 +1,13 @@
 /** What a node remembers about its peers' stores, and how it handles being rejected. */
+
 import test, { type ExecutionContext } from 'ava';
 import { createService } from '../../../src/app/node/service.ts';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
 import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { clusterOf } from '../../../src/consensus/transport/hello.ts';
 import type { Links, LinksListener } from '../../../src/consensus/transport/links.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
+import type { CounterTypes } from '../../../src/counter/state/state.ts';
 import type { Settings } from '../../../src/service/settings.ts';
 import { membershipOf } from '../cluster/membership.ts';
 import { instanceOn } from '../engine/test-node.ts';
@@ -15,7 +18,7 @@ const [SELF, PEER] = ['127.0.0.1:1', '127.0.0.2:1'];
 /** A node with stubbed links. `listener` gives access to the callbacks that the links would call. */
 function serviceOn(
   t: ExecutionContext,
-  disk: MemoryDisk,
+  disk: MemoryDisk<CounterTypes>,
   options: MemoryStoreOptions = {},
   left: () => void = () => t.fail(),
 ) {
@@ -61,7 +64,7 @@ function serviceOn(
 }
 
 test('a node that is rejected while it persists its configuration acknowledges nothing', async (t) => {
-  const { service, listener } = serviceOn(t, new MemoryDisk('emptied'), {
+  const { service, listener } = serviceOn(t, new MemoryDisk(COUNTER_MACHINE, 'emptied'), {
     complete: (finish) =>
       queueMicrotask(() => {
         const known = { id: SELF, identity: 'the store before', incarnation: 7, boot: 'a', position: 0 };
@@ -86,7 +89,7 @@ test('a node that is rejected while it persists its configuration acknowledges n
 });
 
 test('a replacement node is not rejected by a peer that missed the replacement', async (t) => {
-  const disk = new MemoryDisk('own');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'own');
   const first = membershipOf(SELF, [SELF, PEER]);
   const voters = [
     { address: SELF, id: 'own' },
@@ -112,7 +115,7 @@ test('a replacement node is not rejected by a peer that missed the replacement',
 });
 
 test('a rejection takes effect even if it cannot be persisted, and the log explains what to do', async (t) => {
-  const disk = new MemoryDisk('own');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'own');
   disk.membership = firstMembership('own', SELF, [SELF, PEER]);
   const { service, listener, store, logged } = serviceOn(t, disk);
   store.setRejection = () => Promise.reject(new Error('ENOSPC'));
@@ -140,7 +143,7 @@ test('an invitation rejects only an unconfigured node at the address of a voter 
     // This voter has never started, so it has no store to lose.
     [null, false, false],
   ] as const) {
-    const disk = new MemoryDisk('own');
+    const disk = new MemoryDisk(COUNTER_MACHINE, 'own');
     const first = firstMembership('own', SELF, [SELF, PEER]);
     if (isConfigured) disk.membership = first;
     const { service } = serviceOn(t, disk);
@@ -152,7 +155,7 @@ test('an invitation rejects only an unconfigured node at the address of a voter 
 });
 
 test('a readmitted node does not reuse its batch numbers', async (t) => {
-  const disk = new MemoryDisk('own');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'own');
   const first = firstMembership('own', SELF, [SELF, PEER]);
   disk.membership = { ...first, peers: { peer: { ...instanceOn('peer'), position: 0 } } };
   const { service, listener, store } = serviceOn(t, disk);
@@ -184,7 +187,7 @@ test('a readmitted node does not reuse its batch numbers', async (t) => {
 });
 
 test('a removed node is not mistaken for an earlier node at the same address', async (t) => {
-  const disk = new MemoryDisk('own');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'own');
   const membership = membershipOf(SELF, [SELF]);
   const leavers = ['first', 'second'].map((id) => ({ address: PEER, id }));
   const peers = {
@@ -208,7 +211,7 @@ test('a removed node is not mistaken for an earlier node at the same address', a
 
 for (const hasLeft of [false, true]) {
   test(`a node that ${hasLeft ? 'has left' : 'is still determining its address'} is not treated as unconfigured`, async (t) => {
-    const disk = new MemoryDisk('own');
+    const disk = new MemoryDisk(COUNTER_MACHINE, 'own');
     const first = firstMembership('own', PEER, [PEER]);
     const voters = [{ address: PEER, id: 'own' }];
     disk.membership = { ...first, hasLeft, configuration: { ...first.configuration, epoch: 2, voters } };

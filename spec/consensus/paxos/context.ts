@@ -10,8 +10,8 @@ import {
 import { Effects } from '../../../src/consensus/paxos/effects.ts';
 import type {
   Context,
-  Machine,
   OwnTerm,
+  RegisterMachine,
   Shared,
   SharedPromise,
 } from '../../../src/consensus/paxos/environment.ts';
@@ -177,7 +177,7 @@ export interface FakeContext<T extends TypeConfig, A> extends Context<T, A, Worl
 
 /** `A` is the type of the replies to clients. */
 export function contextOf<T extends TypeConfig, A>(
-  machine: Machine<T>,
+  machine: RegisterMachine<T>,
   environment: World,
 ): FakeContext<T, A> {
   return { machine, environment, shared: new FakeShared(), effects: new Effects() };

@@ -1,7 +1,7 @@
 /** A toy state machine, an append-only list of notes, for testing the roles without a counter. */
 import type { Ballot, NodeId, Vote, VoteId } from '../../../src/consensus/paxos/ballot.ts';
 import type { Effect } from '../../../src/consensus/paxos/effects.ts';
-import type { Machine } from '../../../src/consensus/paxos/environment.ts';
+import type { RegisterMachine } from '../../../src/consensus/paxos/environment.ts';
 import type { ReadReport } from '../../../src/consensus/paxos/message.ts';
 import type { ReadReply } from '../../../src/consensus/paxos/reader.ts';
 import { effectWords, readWords, type Words } from './words.ts';
@@ -21,7 +21,7 @@ export interface Notes {
 const covers = (state: readonly Note[], node: NodeId, number: number) =>
   state.some((note) => note.origin === node && note.number >= number);
 
-export const notes: Machine<Notes> = {
+export const notes: RegisterMachine<Notes> = {
   needsTime: () => false,
   conflicts: (state, { expects }) => expects !== undefined && expects !== state.length,
   zero: [],

@@ -6,6 +6,7 @@ import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
 import { type Acks, ackOf, mergeAcks, NO_ACKS } from '../../../src/consensus/register/acks.ts';
 import { closedFor, currentOf } from '../../../src/consensus/register/closed-time.ts';
 import { OLDEST_VERSION } from '../../../src/consensus/register/version.ts';
+import { stateIn } from '../../../src/counter/machine.ts';
 import { GET } from '../../../src/counter/ops/get.ts';
 import { apply, compacted, lastAppliedBatch, zero } from '../../../src/counter/state/state.ts';
 import { at, opsBatch, sumBatch } from '../../counter/batches.ts';
@@ -90,7 +91,7 @@ test('a proposer omits acknowledged records from its vote, and ignores those bat
   const submit = (origin: string, sequence: number, amount: bigint) => {
     counter.receive(origin, { type: 'submit', leader: null, command: sumBatch(origin, sequence, amount) });
     alone.settle();
-    return counting.state(counter.effectiveVote?.state ?? zero);
+    return counting.state(stateIn(counter.effectiveVote));
   };
   t.is(submit('b', 1, 5n), '5 {b#1.1}');
   world.ackNumbers.set('b', number('1.2'));
@@ -105,7 +106,7 @@ test('a counter that received +5 and −5 still exists once its batch records ar
     alone.settle();
   }
   alone.world.ackNumbers.set('a', number('1.3'));
-  t.like(compacted(alone.counter.effectiveVote?.state ?? zero, alone.world), {
+  t.like(compacted(stateIn(alone.counter.effectiveVote), alone.world), {
     total: 0n,
     exists: true,
     origins: zero.origins,

@@ -1,9 +1,9 @@
 import { EMPTY_REGISTER, type Message, type Register } from '../../../src/consensus/paxos/message.ts';
 import type { ReadReply } from '../../../src/consensus/paxos/reader.ts';
 import { Counter, type CounterEffect, type CounterReply } from '../../../src/consensus/register/counter.ts';
+import { OWN_READ, registerMachine } from '../../../src/consensus/register/machine.ts';
 import type { Pending } from '../../../src/consensus/register/sum-batcher.ts';
-import { OWN_READ } from '../../../src/counter/batching/operation-batcher.ts';
-import { counterMachine } from '../../../src/counter/machine.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import type { BatchedOperation } from '../../../src/counter/operation.ts';
 import type { CounterTypes } from '../../../src/counter/state/state.ts';
 import { FakeRows } from '../../counter/batches.ts';
@@ -18,7 +18,7 @@ export class CounterHarness {
   readonly counter: Counter;
   readonly stored = new FakeRows();
   protected readonly context: FakeContext<CounterTypes, CounterReply> = contextOf(
-    counterMachine(this.stored),
+    registerMachine(COUNTER_MACHINE, this.stored),
     this.world,
   );
 
@@ -29,7 +29,12 @@ export class CounterHarness {
   ) {
     this.world.incarnation = incarnation;
     this.shared = this.context.shared;
-    this.counter = new Counter(this.context, 'apples', register, pending);
+    this.counter = new Counter(
+      { ...this.context, createBatcher: COUNTER_MACHINE.createBatcher },
+      'apples',
+      register,
+      pending,
+    );
   }
 
   /** Ends the turn, and returns all of its effects. */

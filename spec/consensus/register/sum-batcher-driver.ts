@@ -2,20 +2,16 @@
 
 import type { Ballot } from '../../../src/consensus/paxos/ballot.ts';
 import type { CounterReply } from '../../../src/consensus/register/counter.ts';
+import { registerMachine } from '../../../src/consensus/register/machine.ts';
+import type { BatchNumber, SumBatch, Types } from '../../../src/consensus/register/state.ts';
 import {
   type Pending,
   type RecordedBatch,
   SumBatcher,
   watermarkOf,
 } from '../../../src/consensus/register/sum-batcher.ts';
-import { counterMachine } from '../../../src/counter/machine.ts';
-import {
-  apply,
-  type BatchNumber,
-  type CounterTypes,
-  type SumBatch,
-  zero,
-} from '../../../src/counter/state/state.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
+import { apply, zero } from '../../../src/counter/state/state.ts';
 import { at, NO_ROWS } from '../../counter/batches.ts';
 import { lines, numberWords, pendingWords } from '../../counter/words.ts';
 import { contextOf, type World, worldOf } from '../paxos/context.ts';
@@ -43,7 +39,7 @@ export class SumBatcherDriver {
     highest: null,
     liveLeader: null,
   };
-  readonly #context = contextOf<CounterTypes, CounterReply>(counterMachine(NO_ROWS), this.world);
+  readonly #context = contextOf<Types, CounterReply>(registerMachine(COUNTER_MACHINE, NO_ROWS), this.world);
   #requests = 0;
 
   constructor(options: { minority?: 'accept' | 'reject'; pending?: Pending; incarnation?: number } = {}) {

@@ -1,4 +1,5 @@
 /** A flipped bit in a record never causes a wrong answer: each read is right, or reports the damage. */
+
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -9,6 +10,7 @@ import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { checkStore, withStoredSnapshot } from '../../../src/consensus/store/offline.ts';
 import { entryKey, type NodeStore, type Snapshot } from '../../../src/consensus/store/store.ts';
 import { encodeContent } from '../../../src/counter/entries/entry.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { restoredContent } from '../../../src/service/backup/records.ts';
 import { RESPONSE } from '../../app/cli/backups.ts';
 import { isFull } from '../../extent.ts';
@@ -29,7 +31,7 @@ const content = encodeContent(restoredContent(RESPONSE));
 const rowOf = (name: string, slot = 1) => ({ ...row(name, 'key', slot, LATER), content });
 
 const open = (directory: string, journalBytes = 2 ** 20) =>
-  openLmdbStore({ directory, durability: 'process', journalBytes });
+  openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes });
 
 /** Everything that a node reads for a client, a catch-up, a state transfer or an export. */
 const READS: ((store: NodeStore) => unknown)[] = [
@@ -202,7 +204,7 @@ test.serial('a key in a branch page may turn into any name next to it', async (t
   for (const { file, start } of isFull ? ofNames : ofNames.slice(-8))
     for (const bit of [0, 1]) {
       const directory = await flipped(t, file, start + 'api:00'.length, bit);
-      const isChecked = (await checkStore(directory)).damages.length > 0;
+      const isChecked = (await checkStore(COUNTER_MACHINE, directory)).damages.length > 0;
       const outcome = await outcomeOf(directory);
       if (outcome !== 'right') outcomes.add(`${outcome}, which a check ${isChecked ? 'finds' : 'misses'}`);
     }
@@ -222,12 +224,18 @@ test.serial('a table whose name is damaged is not replaced by an empty one', asy
 test.serial('damage is remembered, and the other records can still be exported', async (t) => {
   const directory = await renamed(t, 'api:053', 'qpi:053');
   const reported = Promise.withResolvers<Error>();
-  const store = await openLmdbStore({ directory, durability: 'process', damaged: reported.resolve });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory,
+    durability: 'process',
+    damaged: reported.resolve,
+  });
   t.throws(() => inSnapshot((one) => [...one.counters()])(store), { instanceOf: StoreError });
   t.regex((await reported.promise).message, /registers\/qpi:053 is damaged/);
   await store.close();
   await t.throwsAsync(open(directory), { message: /registers\/qpi:053 is damaged/ });
   const [names, owners] = await withStoredSnapshot(
+    COUNTER_MACHINE,
     directory,
     () => {},
     async (snapshot) => [
@@ -249,7 +257,7 @@ test.serial('damage is remembered, and the other records can still be exported',
   );
   // The disk may return the right bytes the next time.
   cpSync(join(template, 'quorate.mdb'), join(directory, 'quorate.mdb'));
-  t.regex((await checkStore(directory)).damages.join(), /registers\/qpi:053 is damaged/);
+  t.regex((await checkStore(COUNTER_MACHINE, directory)).damages.join(), /registers\/qpi:053 is damaged/);
 });
 
 for (const [what, damage] of [

@@ -1,16 +1,19 @@
 /**
  * Tests of `quorate check`. damage.test.ts and journal.test.ts verify that it finds the same damage as a start does.
  */
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
+import { ID_LENGTH } from '../../../src/consensus/register/recent-entries.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
 import { entryKey } from '../../../src/consensus/store/store.ts';
-import { encodeContent, ID_LENGTH } from '../../../src/counter/entries/entry.ts';
+import { encodeContent } from '../../../src/counter/entries/entry.ts';
 import { rejectedHold } from '../../../src/counter/holds/holds.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { quorate } from '../../app/cli/quorate.ts';
 import { allPendingOf, chosen, counterWrite, idOf, pending, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
@@ -19,7 +22,7 @@ import { temporaryDirectory } from './temporary.ts';
 async function killed(t: ExecutionContext) {
   const data = await temporaryDirectory(t);
   const running = join(data, 'running');
-  const store = await openLmdbStore({ directory: running, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory: running, durability: 'disk' });
   const membership = firstMembership(store.identity, '10.0.0.1', ['10.0.0.1', '10.0.0.2']);
   await persist(store, { ...writeOf(), membership });
   await persist(store, writeOf(counterWrite('a', chosen(1)), counterWrite('b', chosen(1))));
@@ -105,14 +108,14 @@ test('missing, half-written or old-format data is not reported as damage', async
 
 test("check counts the entries, and reports one whose content a node couldn't decode", async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'process' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process' });
   const entries = [encodeContent(rejectedHold(null)), '\xff\x7f'].map((content, at) => {
     const row = { counter: 'a', id: `${at}`.repeat(ID_LENGTH), expiresAt: 1, content, stamp: idOf(1) };
     return { key: entryKey(row), row, replaces: null };
   });
   await persist(store, { ...writeOf(), entries });
   await store.close();
-  const { contents, damages } = await checkStore(directory);
+  const { contents, damages } = await checkStore(COUNTER_MACHINE, directory);
   t.is(contents?.keys, 1);
   t.regex(damages.join(), /a1{23}.*entry type/);
 });

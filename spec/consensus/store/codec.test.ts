@@ -3,8 +3,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { ByteReader } from '../../../src/base/bytes.ts';
 import type { Membership } from '../../../src/consensus/cluster/membership.ts';
-import { byName } from '../../../src/consensus/codec/node-table.ts';
-import type { NodeCodec } from '../../../src/consensus/codec/protocol.ts';
+import type { Formats } from '../../../src/consensus/codec/protocol.ts';
 import {
   type Decoder,
   decodeContent,
@@ -27,8 +26,10 @@ import {
 import { CorruptStoreError } from '../../../src/consensus/store/errors.ts';
 import { contentOf, encodeRecord } from '../../../src/consensus/store/lmdb-format.ts';
 import { type CounterRegister, isAbove } from '../../../src/consensus/store/store.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { membershipOf } from '../cluster/membership.ts';
 import { acks, ballot, batchNumber, integer, natural, node, vote, voteId } from '../codec/arbitraries.ts';
+import { BY_NAME } from '../codec/numbered.ts';
 import { fields, written } from '../codec/written.ts';
 import { chosen, vote as sampleVote } from './samples.ts';
 
@@ -42,9 +43,9 @@ function decodeRecord<V>(key: string, record: Buffer, decoder: Decoder<V>): V {
 const recordOf = (key: string, content: Buffer) => encodeRecord(TABLE, key, content, 0, content.length);
 const encodeContent = <V>(format: RecordFormat<V>, value: V) => written((to) => format.encode(to, value));
 
-const counterRecords = (nodes: NodeCodec): RecordFormat<CounterRegister> => ({
+const counterRecords = (nodes: Formats): RecordFormat<CounterRegister> => ({
   ...registerRecords(nodes),
-  encode: (to, register) => encodeRegister(to, register, dueTimeOf(register), nodes),
+  encode: (to, register) => encodeRegister(to, register, dueTimeOf(COUNTER_MACHINE, register), nodes),
 });
 
 function roundTrip<V>(title: string, format: RecordFormat<V>, values: fc.Arbitrary<V>): void {
@@ -85,19 +86,22 @@ const memberships: fc.Arbitrary<Membership> = fc
   })
   .map(({ nodes, self, peers }) => ({ ...membershipOf(self, nodes), peers }));
 
-for (const [names, nodes] of Object.entries({ byName, 'by index': new NodeDictionary() })) {
+for (const [names, nodes] of Object.entries({
+  'by name': BY_NAME,
+  'by index': new NodeDictionary(COUNTER_MACHINE),
+})) {
   roundTrip(`counter, ${names}`, counterRecords(nodes), register);
 }
-const counterOf = counterRecords(byName);
-roundTrip('counter in a memtable', { ...counterOf, ...recentRegisters(byName) }, register);
-roundTrip('due counter', { ...counterOf, ...dueRegisters(byName) }, register);
+const counterOf = counterRecords(BY_NAME);
+roundTrip('counter in a memtable', { ...counterOf, ...recentRegisters(BY_NAME) }, register);
+roundTrip('due counter', { ...counterOf, ...dueRegisters(BY_NAME) }, register);
 
 const latin1 = fc.uint8Array().map((bytes) => Buffer.from(bytes).toString('latin1'));
 
 roundTrip('dictionary', dictionaryRecords, fc.array(node));
 roundTrip(
   'totals',
-  totalsRecords(byName),
+  totalsRecords(BY_NAME),
   fc.record({
     position: natural,
     size: natural,
@@ -106,10 +110,10 @@ roundTrip(
     highestStamp: orNull(voteId),
   }),
 );
-roundTrip('entry', entryRecords(byName), fc.record({ expiresAt: natural, stamp: voteId, content: latin1 }));
+roundTrip('entry', entryRecords(BY_NAME), fc.record({ expiresAt: natural, stamp: voteId, content: latin1 }));
 roundTrip(
   'shared state',
-  sharedRecords(byName),
+  sharedRecords(BY_NAME),
   fc.record({
     standing: orNull(ballot),
     highest: orNull(ballot),
@@ -141,9 +145,9 @@ test("a record's head has its due time, and says whether it is above a vote ID",
   fc.assert(
     fc.property(register, orNull(voteId), (one, other) => {
       const record = recordOf('k', encodeContent(counterOf, one));
-      t.is(decodeRecord('k', record, dueTimes), dueTimeOf(one));
+      t.is(decodeRecord('k', record, dueTimes), dueTimeOf(COUNTER_MACHINE, one));
       for (const id of [other, one.vote, one.chosen])
-        t.deepEqual(decodeRecord('k', record, registersAbove(byName, id)), isAbove(one, id) ? one : null);
+        t.deepEqual(decodeRecord('k', record, registersAbove(BY_NAME, id)), isAbove(one, id) ? one : null);
     }),
   );
 });

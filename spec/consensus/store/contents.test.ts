@@ -1,4 +1,5 @@
 /** Checkpoints, and what reads cost. */
+
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { mock } from 'node:test';
@@ -11,6 +12,7 @@ import { openDatabase } from '../../../src/consensus/store/database.ts';
 import { takeSnapshot } from '../../../src/consensus/store/snapshot.ts';
 import { entryKey, type NamedRegister } from '../../../src/consensus/store/store.ts';
 import { ROWS_PER_TRANSACTION, type Timed } from '../../../src/consensus/store/writer.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import {
   allPendingOf,
   chosen,
@@ -35,7 +37,7 @@ async function opened(t: ExecutionContext) {
   cleanup.defer(() => database.writer.close().then(() => database.root.close()));
   const close = () => cleanup.disposeAsync();
   t.teardown(close);
-  const contents = new Contents(database);
+  const contents = new Contents(database, COUNTER_MACHINE);
   const index = database.root.openDB<Buffer, Buffer>('due', { encoding: 'binary', keyEncoding: 'binary' });
   return {
     database,

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { JOURNAL_BYTES } from '../../../src/consensus/store/journal.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { kill, lines, start } from './programs/child.ts';
 import { allAbove, idOf, pending, sharedAt } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
@@ -29,7 +30,7 @@ for (const { durability, journalBytes } of stores) {
       await kill(child);
       incarnation += 2;
 
-      const store = await openLmdbStore({ directory, durability, journalBytes });
+      const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability, journalBytes });
       t.is(store.incarnation, incarnation, 'one for the killed process, one for this open');
       const slots = ['a', 'b', 'c'].map((name) => store.load(name)?.register.chosen?.slot ?? 0);
       const [slot = 0] = slots;

@@ -1,4 +1,5 @@
 /** However its files are damaged, the store either reads all its data or fails with an error that names the file. */
+
 import { cp, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -12,6 +13,7 @@ import { CorruptStoreError, StoreError } from '../../../src/consensus/store/erro
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
 import { INITIAL_SHARED_STATE } from '../../../src/consensus/store/store.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { slowTest } from '../../extent.ts';
 import { run } from './programs/child.ts';
 import { chosen, counterWrite, persist, vote, writeOf } from './samples.ts';
@@ -26,7 +28,12 @@ test.after.always('remove the store', () => rm(template, { recursive: true, forc
 
 async function createStore(directory: string): Promise<void> {
   // With a one-byte journal, every write is checkpointed into LMDB.
-  const store = await openLmdbStore({ directory, durability: 'disk', journalBytes: 1 });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory,
+    durability: 'disk',
+    journalBytes: 1,
+  });
   for (const round of [1, 2]) {
     const counters = Array.from({ length: COUNTERS }, (_, at) => {
       const total = at % 100 === 0 ? 10n ** 6_000n : BigInt(at);
@@ -213,18 +220,18 @@ test('a data file in which any one page lost its last entry is either rejected o
 test('a flipped bit in a record fails its checksum on read, and other records stay readable', async (t) => {
   const { directory, file, content } = await copy(t);
   // This byte sequence occurs only in the record of c234.
-  const total = Buffer.from(encodedState(vote(2, 234n)), 'latin1');
+  const total = Buffer.from(encodedState(COUNTER_MACHINE, vote(2, 234n)), 'latin1');
   const at = content.lastIndexOf(total) + total.length - 1;
   t.true(at >= total.length);
   content[at] = (content[at] ?? 0) ^ 1;
   await writeFile(file, content);
-  const { damages, contents } = await checkStore(directory);
+  const { damages, contents } = await checkStore(COUNTER_MACHINE, directory);
   t.regex(
     damages.join(),
     /^CorruptStoreError: .*quorate\.mdb: the record registers\/c234 is damaged: its checksum/,
   );
   t.is(contents?.counters, COUNTERS);
-  const store = await openLmdbStore({ directory, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   const error = t.throws(() => store.load('c234'), { instanceOf: CorruptStoreError });
   t.deepEqual([error.file, error.key], [file, 'registers/c234']);
   t.throws(() => store.above(null, null, COUNTERS), { instanceOf: CorruptStoreError });
@@ -260,8 +267,8 @@ function edit(directory: string, statements: string): void {
 }
 
 async function openError(t: ExecutionContext, directory: string): Promise<string> {
-  const { damages } = await checkStore(directory);
-  const opened = openLmdbStore({ directory, durability: 'disk' });
+  const { damages } = await checkStore(COUNTER_MACHINE, directory);
+  const opened = openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   const { message } = await t.throwsAsync(opened, { instanceOf: StoreError });
   t.deepEqual(
     damages.map((damage) => damage.message),
@@ -292,7 +299,7 @@ for (const [format, remedy] of [
 
 test("the store's format rises with the cluster version, which keeps this release out", async (t) => {
   const { directory } = await copy(t);
-  const store = await openLmdbStore({ directory, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   const shared = { ...INITIAL_SHARED_STATE, acks: { ...NO_ACKS, version: LATEST_VERSION + 1 } };
   await persist(store, { ...writeOf(), shared });
   await store.close();
@@ -304,8 +311,10 @@ async function assertRejectedAndUnchanged(t: ExecutionContext, directory: string
   const read = async () =>
     Buffer.concat(await Promise.all(files.map((name) => readFile(join(directory, name)))));
   const before = await read();
-  await t.throwsAsync(checkStore(directory), { message });
-  await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { message });
+  await t.throwsAsync(checkStore(COUNTER_MACHINE, directory), { message });
+  await t.throwsAsync(openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }), {
+    message,
+  });
   t.true(before.equals(await read()));
 }
 
@@ -334,18 +343,18 @@ test('an interrupted store creation starts over', async (t) => {
   edit(directory, `UPDATE store SET identification = json_set(identification, ${changes})`);
   await writeFile(file, garbage(10_000));
   for (const name of ['journal-0', 'journal-1']) await rm(join(directory, name));
-  const store = await openLmdbStore({ directory, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   t.is(store.incarnation, 1);
   t.not(store.identity, OTHER);
   await store.close();
-  const again = await openLmdbStore({ directory, durability: 'disk' });
+  const again = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   t.deepEqual([again.incarnation, again.identity], [2, store.identity]);
   await again.close();
 });
 
 test('a missing data directory is created with mode 0700', async (t) => {
   const directory = join(await temporaryDirectory(t), 'a', 'b');
-  const store = await openLmdbStore({ directory, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   await store.close();
   const { mode } = await stat(directory);
   t.is(mode & 0o777, 0o700);
@@ -358,9 +367,12 @@ test('a file or a dangling symlink in place of the data directory is reported', 
   await writeFile(file, '');
   await symlink(join(parent, 'nowhere', 'at all'), link);
   for (const directory of [file, join(file, 'below'), link]) {
-    const error = await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), {
-      instanceOf: StoreError,
-    });
+    const error = await t.throwsAsync(
+      openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }),
+      {
+        instanceOf: StoreError,
+      },
+    );
     t.is(error.message, `${directory}: expected a directory that this user can read and write`);
     t.true(error.cause instanceof Error);
   }

@@ -4,13 +4,14 @@ import test from 'ava';
 import { StoreInUseError } from '../../../src/consensus/store/errors.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import type { Store } from '../../../src/consensus/store/store.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { firstLine, kill, run, start } from './programs/child.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 test('a second process cannot open the store, and the error names the directory', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   const { lines } = await run(t, 'open', directory, directory);
   t.is(lines.length, 2);
   for (const line of lines) {
@@ -23,8 +24,8 @@ test('a second process cannot open the store, and the error names the directory'
 
 test('the same process cannot open a store twice', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'disk' });
-  const again = () => openLmdbStore({ directory, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+  const again = () => openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   const error = await t.throwsAsync(again, { instanceOf: StoreInUseError });
   t.is(error.directory, directory);
   t.regex((await t.throwsAsync(again)).message, /is using this data directory/);
@@ -33,8 +34,8 @@ test('the same process cannot open a store twice', async (t) => {
 
 test('a failed open does not release the lock of the open store', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'disk' });
-  await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }));
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+  await t.throwsAsync(openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }));
   const { lines } = await run(t, 'open', directory);
   t.regex(lines.join(), /StoreInUseError/, 'still locked');
   await store.close();
@@ -53,7 +54,9 @@ test("a killed process's store can be reopened immediately", async (t) => {
   for (const incarnation of [1, 3]) {
     const child = start(t, 'hold', directory);
     t.is(await firstLine(child), String(incarnation));
-    await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { instanceOf: StoreInUseError });
+    await t.throwsAsync(openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }), {
+      instanceOf: StoreInUseError,
+    });
     await kill(child);
     t.is((await openAndClose(directory)).incarnation, incarnation + 1);
   }
@@ -61,15 +64,23 @@ test("a killed process's store can be reopened immediately", async (t) => {
 
 test('stores in different directories have different identities', async (t) => {
   const parent = await temporaryDirectory(t);
-  const one = await openLmdbStore({ directory: join(parent, 'one'), durability: 'disk' });
-  const two = await openLmdbStore({ directory: join(parent, 'two'), durability: 'disk' });
+  const one = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory: join(parent, 'one'),
+    durability: 'disk',
+  });
+  const two = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory: join(parent, 'two'),
+    durability: 'disk',
+  });
   t.not(one.identity, two.identity);
   await Promise.all([one.close(), two.close()]);
 });
 
 test('deleting the manifest does not bypass the lock, and fails the running store', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   const manifest = join(directory, 'quorate.sqlite');
   await rm(manifest);
   for (const _ of [1, 2]) {
@@ -83,7 +94,7 @@ test('deleting the manifest does not bypass the lock, and fails the running stor
 
 test('removing the data directory fails the running store', async (t) => {
   const directory = join(await temporaryDirectory(t), 'data');
-  const store = await openLmdbStore({ directory, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   await rm(directory, { recursive: true });
   t.regex((await failure(store)).message, /removed or replaced/);
   await store.close();
@@ -93,7 +104,7 @@ test('with --durability process, the incarnation increases even if a power failu
   const parent = await temporaryDirectory(t);
   const directory = join(parent, 'store');
   const before = join(parent, 'before');
-  const open = () => openLmdbStore({ directory, durability: 'process' });
+  const open = () => openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process' });
   await (await open()).close();
   await cp(directory, before, { recursive: true });
   const second = await open();
@@ -118,7 +129,7 @@ async function failure(store: Store): Promise<Error> {
 }
 
 async function openAndClose(directory: string) {
-  const store = await openLmdbStore({ directory, durability: 'disk' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
   await store.close();
   return store;
 }

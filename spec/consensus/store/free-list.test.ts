@@ -6,12 +6,18 @@ import { StoreError } from '../../../src/consensus/store/errors.ts';
 import { hasValidFreeList } from '../../../src/consensus/store/free-list.ts';
 import { DATA_FILE, openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { chosen, counterWrite, deletion, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 /** Writes and deletes enough for several checkpoints. */
 async function churn(directory: string): Promise<void> {
-  const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 16_384 });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory,
+    durability: 'process',
+    journalBytes: 16_384,
+  });
   for (let slot = 1; slot <= 20; slot += 1) {
     const names = Array.from({ length: 200 }, (_, at) => `${at}/${slot % 7}`);
     const writes = names.map((name) => (slot % 3 === 0 ? deletion(name) : counterWrite(name, chosen(slot))));
@@ -36,7 +42,7 @@ test('an invalid free list is reported as damage', async (t) => {
   for (let at = bytes.indexOf(record); at >= 0; at = bytes.indexOf(record, at + 1))
     bytes.fill(0, at + 8, at + 16);
   await writeFile(file, bytes);
-  t.regex(String((await checkStore(directory)).damages), /damaged: its free list/);
+  t.regex(String((await checkStore(COUNTER_MACHINE, directory)).damages), /damaged: its free list/);
   await t.throwsAsync(churn(directory), { instanceOf: StoreError, message: /damaged: its free list/ });
 });
 

@@ -8,6 +8,7 @@ import { freeBytes } from '../../../src/consensus/store/directory.ts';
 import { isOutOfSpace, StoreError } from '../../../src/consensus/store/errors.ts';
 import { JOURNAL_BYTES } from '../../../src/consensus/store/journal.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { mountDisk, resizeDisk } from './disk.ts';
 import { run } from './programs/child.ts';
 import { temporaryDirectory } from './temporary.ts';
@@ -41,7 +42,7 @@ test('a full disk fails writes but not reads, and loses nothing acknowledged', (
     const { lines } = await run(t, 'open', directory);
     const counters = 19 * report.acknowledged + 2;
     t.like(JSON.parse(lines.join()), { outcome: 'read', counters, sum: String(report.acknowledged) });
-    const store = await openLmdbStore({ directory, durability: 'disk' });
+    const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
     t.is(store.names(null, Infinity).length, counters);
     await store.close();
   }));
@@ -75,7 +76,7 @@ for (const [disk, needed] of [
 test('a disk without space for the data directory is reported as full', (t) =>
   withDisk(t, 'nr_inodes=1', async (disk) => {
     const directory = join(disk, 'data');
-    const opened = openLmdbStore({ directory, durability: 'disk' });
+    const opened = openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
     await t.throwsAsync(opened, { message: `${directory}: the disk is full` });
   }));
 
@@ -99,7 +100,7 @@ test('reopening a store on a full disk reports the full disk', (t) =>
 
 test('a read-only disk is reported', (t) =>
   withDisk(t, 'ro', async (directory) => {
-    const opened = openLmdbStore({ directory, durability: 'disk' });
+    const opened = openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
     const error = await t.throwsAsync(opened, { instanceOf: StoreError });
     t.is(error.message, `${directory}: expected a directory that this user can read and write`);
     t.like(error.cause, { code: 'EROFS' });

@@ -4,6 +4,7 @@ import { StoreInUseError } from '../../../src/consensus/store/errors.ts';
 import { GROWTH } from '../../../src/consensus/store/journal.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { Watchdog } from '../../../src/consensus/store/watchdog.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { firstLine, start } from './programs/child.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
@@ -12,7 +13,13 @@ import { temporaryDirectory } from './temporary.ts';
 async function openHanging(t: ExecutionContext, journalBytes: number) {
   t.timeout(30_000);
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'disk', watchdog: 1_000, journalBytes });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory,
+    durability: 'disk',
+    watchdog: 1_000,
+    journalBytes,
+  });
   await firstLine(start(t, 'block', join(directory, 'quorate.mdb')));
   return { directory, store };
 }
@@ -49,7 +56,9 @@ test('when the disk hangs, writes fail, reads continue and the store stays locke
     'writes fill one journal file, then wait for its checkpoint once the other is half full',
   );
   t.is(await t.throwsAsync(store.close()), error as Error);
-  await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { instanceOf: StoreInUseError });
+  await t.throwsAsync(openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }), {
+    instanceOf: StoreInUseError,
+  });
 });
 
 test('close rejects instead of waiting for a hung disk, and the store stays locked', async (t) => {
@@ -57,5 +66,7 @@ test('close rejects instead of waiting for a hung disk, and the store stays lock
   // This write ends a generation, which starts a checkpoint.
   await persist(store, writeOf(counterWrite('a', chosen(1))));
   await t.throwsAsync(store.close(), { message: 'the disk has not responded for 1000 ms' });
-  await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { instanceOf: StoreInUseError });
+  await t.throwsAsync(openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }), {
+    instanceOf: StoreInUseError,
+  });
 });

@@ -1,4 +1,5 @@
 /** However the journal is damaged, the store either recovers every acknowledged write or names the damaged file. */
+
 import { cp, readdir, readFile, readlink, rm, stat, symlink, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -8,6 +9,7 @@ import { GROWTH, Journal } from '../../../src/consensus/store/journal.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { Manifest } from '../../../src/consensus/store/manifest.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { isFull } from '../../extent.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
@@ -38,7 +40,7 @@ test.after.always('remove the store', async () => {
 });
 
 const reopen = (directory: string) =>
-  openLmdbStore({ directory, durability: 'disk', journalBytes: JOURNAL * GROWTH });
+  openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk', journalBytes: JOURNAL * GROWTH });
 
 const write = (slot: number) => writeOf(counterWrite('a', chosen(slot)));
 
@@ -57,7 +59,7 @@ async function slotIn(directory: string): Promise<number> {
 }
 
 async function openError(t: ExecutionContext, directory: string): Promise<string> {
-  const { damages } = await checkStore(directory);
+  const { damages } = await checkStore(COUNTER_MACHINE, directory);
   const error = await t.throwsAsync(reopen(directory), { instanceOf: StoreError });
   t.is(damages[0]?.message, error.message, 'checkStore reports the same error');
   return error.message;
@@ -229,7 +231,12 @@ test('after a crash between starting a generation and checkpointing, both genera
   // Start generation 2 in the other file, without the checkpoint that normally follows.
   const follower = await temporaryDirectory(t);
   await cp(`${template}-killed`, follower, { recursive: true });
-  const store = await openLmdbStore({ directory: follower, durability: 'disk', journalBytes: 1 });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory: follower,
+    durability: 'disk',
+    journalBytes: 1,
+  });
   await persist(store, write(WRITES + 1));
   await store.close();
   for (const name of [FILE, 'journal-1']) await cp(join(follower, name), join(directory, name));
@@ -280,7 +287,8 @@ test('a write larger than the whole journal is kept', async (t) => {
 
 test('a store reopens with a smaller journal than it was written with, and shrinks its files', async (t) => {
   const directory = await temporaryDirectory(t);
-  const open = (journalBytes: number) => openLmdbStore({ directory, durability: 'process', journalBytes });
+  const open = (journalBytes: number) =>
+    openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes });
   const batch = (slot: number) =>
     writeOf(...Array.from({ length: 100 }, (_, at) => counterWrite(`${at}`.padEnd(500, '.'), chosen(slot))));
   const sizes = () =>
@@ -296,5 +304,5 @@ test('a store reopens with a smaller journal than it was written with, and shrin
   while (slot < 75) await persist(small, batch(++slot));
   await small.close();
   t.true(Math.max(...(await sizes())) < MIB);
-  t.deepEqual((await checkStore(directory)).damages, []);
+  t.deepEqual((await checkStore(COUNTER_MACHINE, directory)).damages, []);
 });

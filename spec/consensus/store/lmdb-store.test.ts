@@ -11,6 +11,7 @@ import { GROWTH, JOURNAL_BYTES } from '../../../src/consensus/store/journal.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { type CounterRegister, entryKey, type Store } from '../../../src/consensus/store/store.ts';
 import { Writer } from '../../../src/consensus/store/writer.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { isFull, slowTest } from '../../extent.ts';
 import { storeContract } from './contract.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
@@ -47,7 +48,7 @@ for (const { durability, journalBytes } of journals) {
   storeContract(`lmdb, durability ${durability}, ${journalBytes}-byte journal`, async () => {
     const directory = await createDirectory();
     return {
-      open: () => openLmdbStore({ directory, durability, journalBytes }),
+      open: () => openLmdbStore({ machine: COUNTER_MACHINE, directory, durability, journalBytes }),
       remove: () => rm(directory, { recursive: true, force: true }),
     };
   });
@@ -122,8 +123,9 @@ test('LmdbStore matches MemoryStore after any sequence of writes, checkpoints an
       fc.constantFrom(1, 1_000, 4_000, JOURNAL_BYTES),
       async (steps, journalBytes) => {
         const directory = await createDirectory();
-        const memory = new MemoryStore(new MemoryDisk('a store'));
-        const open = () => openLmdbStore({ directory, durability: 'process', journalBytes });
+        const memory = new MemoryStore(new MemoryDisk(COUNTER_MACHINE, 'a store'));
+        const open = () =>
+          openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes });
         let lmdb = await open();
         try {
           for (const [
@@ -167,7 +169,8 @@ test('LmdbStore matches MemoryStore after any sequence of writes, checkpoints an
 
 test('above needs no scan for a recent ID, even right after a checkpoint or a restart', async (t) => {
   const directory = await temporaryDirectory(t);
-  const open = () => openLmdbStore({ directory, durability: 'process', journalBytes: 1 });
+  const open = () =>
+    openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes: 1 });
   const store = await open();
   await persist(store, writeOf(...NAMES.map((counter) => counterWrite(counter, chosen(1)))));
   const recent = [counterWrite('z', chosen(3))];
@@ -184,7 +187,7 @@ test('above needs no scan for a recent ID, even right after a checkpoint or a re
 
 test('purging counters that never reached LMDB starts no checkpoint', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'process' });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process' });
   const names = Array.from({ length: 2_000 }, (_, at) => `c${at}`);
   await persist(store, writeOf(...names.map((counter) => counterWrite(counter, chosen(1)))));
   await persist(store, writeOf(...names.map(deletion)));
@@ -208,6 +211,7 @@ test.serial(
     const slowed = mock.getter(Writer.prototype, 'rowsPerCopy', () => 1);
     for (const each of [counted, slowed]) t.teardown(() => each.mock.restore());
     const store = await openLmdbStore({
+      machine: COUNTER_MACHINE,
       directory: await temporaryDirectory(t),
       durability: 'process',
       journalBytes: 131_072,
@@ -230,7 +234,12 @@ test.serial(
 
 slowTest('a generation ends after a number of names, although the journal is not full', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 4 * JOURNAL_BYTES });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory,
+    durability: 'process',
+    journalBytes: 4 * JOURNAL_BYTES,
+  });
   // These take less than half of a journal file, and don't count as tombstones of registers.
   const allPending = Array.from({ length: NAMES_PER_GENERATION }, (_, at) => ({
     counter: `c${at}`,
@@ -250,7 +259,12 @@ for (const [load, elapsedMs, generation] of [
     let now = performance.now();
     const clock = mock.method(performance, 'now', () => now);
     t.teardown(() => clock.mock.restore());
-    const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 8 * JOURNAL_BYTES });
+    const store = await openLmdbStore({
+      machine: COUNTER_MACHINE,
+      directory,
+      durability: 'process',
+      journalBytes: 8 * JOURNAL_BYTES,
+    });
     const allPending = Array.from({ length: 13_000 }, (_, at) => ({
       counter: `${at}`.padEnd(500, '.'),
       pending: null,
@@ -265,7 +279,12 @@ const MAPS = '/proc/self/maps';
 
 (existsSync(MAPS) ? test : test.skip)('the data file is mapped only once, even as it grows', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 1 });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory,
+    durability: 'process',
+    journalBytes: 1,
+  });
   t.teardown(() => store.close());
   const maps = async () => {
     const lines = (await readFile(MAPS, 'utf8')).split('\n');
@@ -280,6 +299,7 @@ const MAPS = '/proc/self/maps';
 
 test('a restart replays only the end of a checkpointed generation, and still finds every vote', async (t) => {
   const small = {
+    machine: COUNTER_MACHINE,
     directory: await temporaryDirectory(t),
     durability: 'process',
     journalBytes: 6_000_000,
@@ -301,7 +321,12 @@ test('the journal has each state of a voter once', async (t) => {
   const wrote = (_: number, more: number) => {
     bytes += more;
   };
-  const options = { directory: await temporaryDirectory(t), durability: 'process', wrote } as const;
+  const options = {
+    machine: COUNTER_MACHINE,
+    directory: await temporaryDirectory(t),
+    durability: 'process',
+    wrote,
+  } as const;
   const store = await openLmdbStore(options);
   const STATE_BYTES = 10_000;
   const register = (slot: number, known: number) => voted(slot, known, BigInt(4 * STATE_BYTES));
@@ -319,6 +344,7 @@ test('the journal has each state of a voter once', async (t) => {
 test('a restart finds a register whose state is before the replayed end of a checkpointed generation', async (t) => {
   const checkpoint = Promise.withResolvers<void>();
   const options = {
+    machine: COUNTER_MACHINE,
     directory: await temporaryDirectory(t),
     durability: 'process',
     journalBytes: 6_000_000 * GROWTH,
@@ -346,6 +372,7 @@ test.serial('both generations end once a burst has been purged and the store is 
   t.teardown(() => mock.timers.reset());
   const events = new EventEmitter();
   const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
     directory: await temporaryDirectory(t),
     durability: 'process',
     journalBytes: JOURNAL_BYTES / 4,
@@ -362,6 +389,7 @@ test.serial('both generations end once a burst has been purged and the store is 
 test('a prefetch ends whether or not its keys exist, and even if the store is closed', async (t) => {
   const checkpoint = Promise.withResolvers<void>();
   const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
     directory: await temporaryDirectory(t),
     durability: 'process',
     journalBytes: 4_096,

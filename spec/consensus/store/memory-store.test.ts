@@ -1,10 +1,11 @@
 import test from 'ava';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { storeContract } from './contract.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 
 storeContract('memory', async () => {
-  const disk = new MemoryDisk('a store');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'a store');
   return { open: async () => new MemoryStore(disk), remove: async () => {} };
 });
 
@@ -26,7 +27,7 @@ const first = writeOf(counterWrite('a', chosen(1)));
 
 test('a write becomes durable and calls done only when the scheduler completes it', (t) => {
   const { finishes, complete } = manualScheduler();
-  const disk = new MemoryDisk('a store');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'a store');
   const store = new MemoryStore(disk, { complete });
   const results: (Error | null)[] = [];
   store.write(first, (error) => results.push(error));
@@ -37,7 +38,7 @@ test('a write becomes durable and calls done only when the scheduler completes i
 
 test('a write that was unfinished at a crash is lost, even if it is completed later', (t) => {
   const { finishes, complete } = manualScheduler();
-  const disk = new MemoryDisk('a store');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'a store');
   new MemoryStore(disk, { complete }).write(first, () => t.fail());
   const next = new MemoryStore(disk);
   finishes[0]?.();
@@ -47,7 +48,7 @@ test('a write that was unfinished at a crash is lost, even if it is completed la
 
 test('a killed store calls no callbacks, but its write may still reach the disk', (t) => {
   const { finishes, complete } = manualScheduler();
-  const disk = new MemoryDisk('a store');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'a store');
   const store = new MemoryStore(disk, { complete });
   store.write(first, () => t.fail());
   store.kill();
@@ -59,7 +60,7 @@ test('a killed store calls no callbacks, but its write may still reach the disk'
 
 test('a disk failure fails the store permanently', async (t) => {
   const { fails, complete } = manualScheduler();
-  const store = new MemoryStore(new MemoryDisk('a store'), { complete });
+  const store = new MemoryStore(new MemoryDisk(COUNTER_MACHINE, 'a store'), { complete });
   const written = persist(store, first);
   const cause = new Error('no space left on device');
   fails[0]?.(cause);
@@ -71,11 +72,13 @@ test('a disk failure fails the store permanently', async (t) => {
 
 test('completing a write twice, or before write returns, throws', (t) => {
   const { finishes, complete } = manualScheduler();
-  const store = new MemoryStore(new MemoryDisk('a store'), { complete });
+  const store = new MemoryStore(new MemoryDisk(COUNTER_MACHINE, 'a store'), { complete });
   store.write(first, () => {});
   finishes[0]?.();
   t.throws(() => finishes[0]?.(), { message: /completed twice/ });
-  const synchronous = new MemoryStore(new MemoryDisk('a store'), { complete: (finish) => finish() });
+  const synchronous = new MemoryStore(new MemoryDisk(COUNTER_MACHINE, 'a store'), {
+    complete: (finish) => finish(),
+  });
   t.throws(() => synchronous.write(first, () => t.fail()), {
     message: /before the call that began it returned/,
   });

@@ -1,8 +1,12 @@
 /** An in-memory store for tests and the simulation. Its MemoryDisk outlives it. */
+
 import type { Membership } from '../../../src/consensus/cluster/membership.ts';
 import { compareVotes, higherVote, type VoteId, voteId } from '../../../src/consensus/paxos/ballot.ts';
+import type { Register } from '../../../src/consensus/paxos/message.ts';
 import { EMPTY_REGISTER } from '../../../src/consensus/paxos/message.ts';
+import type { StateMachine } from '../../../src/consensus/register/machine.ts';
 import type { EntryRow } from '../../../src/consensus/register/recent-entries.ts';
+import type { Types } from '../../../src/consensus/register/state.ts';
 import { dueAt } from '../../../src/consensus/register/vote.ts';
 import { StoreError } from '../../../src/consensus/store/errors.ts';
 import type {
@@ -24,23 +28,25 @@ import {
   MAX_ENTRY_KEY_BYTES,
   type StoreKeys,
 } from '../../../src/consensus/store/store.ts';
-import { isUnfinished } from '../../../src/counter/entries/entry.ts';
 
 /** The data that survives a power failure. Records are immutable, so they are not copied. */
-export class MemoryDisk {
+export class MemoryDisk<T extends Types = Types> {
+  /** The state machine whose states it holds. */
+  readonly machine: StateMachine<T>;
   readonly identity: string;
   incarnation = 0;
   position = 0;
   shared: SharedState = INITIAL_SHARED_STATE;
   membership: Membership | null = null;
-  readonly counters = new Map<string, CounterRegister>();
+  readonly counters = new Map<string, Register<T>>();
   readonly allPending = new Map<string, Pending>();
   /** By `entryKey`. */
   readonly entries = new Map<string, EntryRow>();
   highestStamp: VoteId | null = null;
   highestVote: VoteId | null = null;
 
-  constructor(identity: string) {
+  constructor(machine: StateMachine<T>, identity: string) {
+    this.machine = machine;
     this.identity = identity;
   }
 }
@@ -131,7 +137,7 @@ export class MemoryStore implements Store {
   due(time: number, limit: number): NamedRegister[] {
     const candidates: string[] = [];
     for (const [counter, register] of this.#disk.counters) {
-      if ((dueAt(register) ?? Infinity) <= time) candidates.push(counter);
+      if ((dueAt(this.#disk.machine, register) ?? Infinity) <= time) candidates.push(counter);
     }
     const next = this.#page(candidates, this.#lastDue, limit);
     const names = next.length > 0 ? next : this.#page(candidates, null, limit);
@@ -186,7 +192,8 @@ export class MemoryStore implements Store {
   }
 
   unfinished(): ReadonlyMap<string, EntryRow> {
-    return new Map(this.#disk.entries.entries().filter(([, { content }]) => isUnfinished(content)));
+    const { entries, machine } = this.#disk;
+    return new Map(entries.entries().filter(([, { content }]) => machine.isUnfinished(content)));
   }
 
   entryCount(): number {
@@ -281,7 +288,7 @@ export class MemoryStore implements Store {
   }
 }
 
-export function snapshotOf({ shared, counters, allPending, entries }: MemoryDisk): Snapshot {
+export function snapshotOf({ machine, shared, counters, allPending, entries }: MemoryDisk): Snapshot {
   const names = [...new Set([...counters.keys(), ...allPending.keys()])].sort(compareBytes);
   const stored = names.map(
     (name) =>
@@ -299,7 +306,7 @@ export function snapshotOf({ shared, counters, allPending, entries }: MemoryDisk
     entries: () => rows,
     register: (counter) => frozen.counters.get(counter) ?? null,
     entry: (key) => frozen.entries.get(key) ?? null,
-    unfinished: rows.filter(({ content }) => isUnfinished(content)),
+    unfinished: rows.filter(({ content }) => machine.isUnfinished(content)),
     close() {},
   };
 }

@@ -4,12 +4,13 @@ import { ByteReader, MalformedError } from '../../../src/base/bytes.ts';
 import { NodeDictionary } from '../../../src/consensus/store/codec.ts';
 import { CorruptStoreError } from '../../../src/consensus/store/errors.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { fields, written } from '../codec/written.ts';
 import { BALLOT, chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 test('each node gets one index, in order of first use', (t) => {
-  const dictionary = new NodeDictionary();
+  const dictionary = new NodeDictionary(COUNTER_MACHINE);
   t.deepEqual(
     ['b', 'a', 'b', '__proto__', 'a'].map((node) => dictionary.intern(node)),
     [0, 1, 0, 2, 1],
@@ -24,7 +25,7 @@ test('each node gets one index, in order of first use', (t) => {
 });
 
 test('an unassigned or missing index is rejected', (t) => {
-  const dictionary = new NodeDictionary();
+  const dictionary = new NodeDictionary(COUNTER_MACHINE);
   dictionary.intern('a');
   for (const [bytes, found] of [
     [fields(1), '1'],
@@ -39,7 +40,7 @@ test('an unassigned or missing index is rejected', (t) => {
 });
 
 test('the entries are returned for storing only after one was added', (t) => {
-  const dictionary = new NodeDictionary();
+  const dictionary = new NodeDictionary(COUNTER_MACHINE);
   dictionary.restore(['a']);
   t.is(dictionary.takeIfGrown(), null);
   dictionary.intern('b');
@@ -54,7 +55,7 @@ test('the dictionary survives restarts and keeps accepting new nodes', async (t)
   const directory = await temporaryDirectory(t);
   const nodes = ['10.0.0.7', '10.0.0.5', '10.0.0.9', '10.0.0.5:7778'];
   for (const [run, node] of nodes.entries()) {
-    const store = await openLmdbStore({ directory, durability: 'disk' });
+    const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
     for (const [before, other] of nodes.slice(0, run).entries()) {
       t.deepEqual(store.load(`c${before}`)?.register, registerOf(other));
     }
@@ -66,14 +67,22 @@ test('the dictionary survives restarts and keeps accepting new nodes', async (t)
 
 test('a missing dictionary is damage, because indexes would resolve to the wrong nodes', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 1 });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory,
+    durability: 'process',
+    journalBytes: 1,
+  });
   for (const name of ['a', 'b', 'c']) await persist(store, writeOf(counterWrite(name, chosen(1))));
   await store.close();
   const root = open({ path: `${directory}/quorate.mdb`, encoding: 'binary' });
   t.true(await root.openDB('meta', { encoding: 'binary' }).remove('dictionary'));
   await root.close();
-  const error = await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), {
-    instanceOf: CorruptStoreError,
-  });
+  const error = await t.throwsAsync(
+    openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }),
+    {
+      instanceOf: CorruptStoreError,
+    },
+  );
   t.regex(String(error.cause), /ballot node: expected an index below 0/);
 });

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { mock } from 'node:test';
 import test from 'ava';
 import type { Store, StoreWrite } from '../../../src/consensus/store/store.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { isFull } from '../../extent.ts';
 import { membershipOf } from '../cluster/membership.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
@@ -49,7 +50,8 @@ const DURABLE: ReadonlySet<string> = new Set(['flushed', 'directory flushed', 'L
 /** Enough counters to make a write span many pages. */
 const MANY = 300;
 
-const reopen = (directory: string) => openLmdbStore({ directory, durability: 'disk', journalBytes: JOURNAL });
+const reopen = (directory: string) =>
+  openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk', journalBytes: JOURNAL });
 
 function seededRandom(seed: number): Draw {
   let state = seed;
@@ -138,7 +140,7 @@ function contentOf(store: Store, slot: number) {
 
 /** A store that has made exactly these writes. */
 async function modelOf(writes: readonly StoreWrite[]): Promise<Store> {
-  const model = new MemoryStore(new MemoryDisk('a model'));
+  const model = new MemoryStore(new MemoryDisk(COUNTER_MACHINE, 'a model'));
   for (const write of writes) await persist(model, write);
   return model;
 }
@@ -246,7 +248,11 @@ function cutOf(events: ReturnType<typeof recorded>, draw: Draw): number {
 }
 
 test.serial('the journal writes only whole pages, so the kernel never has to read one first', async (t) => {
-  const store = await openLmdbStore({ directory: await temporaryDirectory(t), durability: 'disk' });
+  const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
+    directory: await temporaryDirectory(t),
+    durability: 'disk',
+  });
   recorded();
   for (const bits of [1n, 40_000n, 1n])
     await persist(store, writeOf(counterWrite('a', chosen(1, 1n << bits))));
@@ -262,7 +268,12 @@ test.serial('no acknowledged write is lost while a nearly full disk shrinks the 
   const MIB = 2 ** 20;
   const parent = await temporaryDirectory(t);
   const open = (name: string) =>
-    openLmdbStore({ directory: join(parent, name), durability: 'disk', journalBytes: 3 * MIB * GROWTH });
+    openLmdbStore({
+      machine: COUNTER_MACHINE,
+      directory: join(parent, name),
+      durability: 'disk',
+      journalBytes: 3 * MIB * GROWTH,
+    });
   const names = Array.from({ length: 70 }, (_, at) => `c${at}`);
   const halfMebibyte = (slot: number) =>
     writeOf(...names.map((name) => counterWrite(name, chosen(slot, 1n << 64_000n))));

@@ -1,4 +1,5 @@
 /** lmdb-js 2.9.4 can crash when an open fails (`EnvWrap::openEnv` in its env.cpp). The files here are sound, and the errors are injected. */
+
 import fs from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -10,11 +11,13 @@ import { FullDiskError, NoStoreError } from '../../../src/consensus/store/errors
 import { DATA_FILE, openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
 import { assertOpenable } from '../../../src/consensus/store/preflight.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 async function stopped(t: ExecutionContext) {
   const directory = await temporaryDirectory(t);
-  const start = async () => (await openLmdbStore({ directory, durability: 'process' })).close();
+  const start = async () =>
+    (await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process' })).close();
   await start();
   t.teardown(() => mock.restoreAll());
   return { directory, start };
@@ -34,7 +37,7 @@ test.serial(
   async (t) => {
     const { directory, start } = await stopped(t);
     for (const failing of [1, 2, 3]) {
-      for (const action of [start, () => checkStore(directory)]) {
+      for (const action of [start, () => checkStore(COUNTER_MACHINE, directory)]) {
         let count = 0;
         failOpens('EBUSY', (path) => path.includes(DATA_FILE) && ++count === failing);
         const error = await t.throwsAsync(action, { instanceOf: NoStoreError });

@@ -3,9 +3,9 @@
 import { PURGE_DELAY_MS } from '../../../src/base/limits.ts';
 import type { Ballot, Vote, VoteId } from '../../../src/consensus/paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../../../src/consensus/paxos/message.ts';
-import { type EntryRow, NO_ENTRIES } from '../../../src/consensus/register/recent-entries.ts';
+import { type EntryRow, ID_LENGTH, NO_ENTRIES } from '../../../src/consensus/register/recent-entries.ts';
+import { Origins } from '../../../src/consensus/register/state.ts';
 import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
 import {
   type CounterRegister,
   type EntryWrite,
@@ -17,8 +17,8 @@ import {
   type Store,
   type StoreWrite,
 } from '../../../src/consensus/store/store.ts';
-import { ID_LENGTH } from '../../../src/counter/entries/entry.ts';
-import { type CounterState, Origins, stateOf } from '../../../src/counter/state/state.ts';
+import { counterVote } from '../../../src/counter/machine.ts';
+import { type CounterState, stateOf } from '../../../src/counter/state/state.ts';
 import { NOTHING } from '../../../src/counter/value.ts';
 
 export const nothing: StoreWrite = { counters: [], allPending: [], shared: null, membership: null };

@@ -3,6 +3,7 @@ import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { entryKey, type Snapshot, type Store } from '../../../src/consensus/store/store.ts';
 import { encodeContent } from '../../../src/counter/entries/entry.ts';
 import { rejectedHold } from '../../../src/counter/holds/holds.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
 import {
   chosen,
@@ -20,6 +21,7 @@ import { temporaryDirectory } from './temporary.ts';
 /** The journal is so small that every few writes start a checkpoint. */
 async function open(t: ExecutionContext, directory?: string) {
   const store = await openLmdbStore({
+    machine: COUNTER_MACHINE,
     directory: directory ?? (await temporaryDirectory(t)),
     durability: 'process',
     journalBytes: 2_048,
@@ -60,7 +62,7 @@ const contentsOf = ({ shared, size, counters, entries, register, entry, unfinish
 ];
 
 test('a snapshot is unaffected by later writes and checkpoints, even while it is being read', async (t) => {
-  const [store, model] = [await open(t), new MemoryStore(new MemoryDisk('model'))];
+  const [store, model] = [await open(t), new MemoryStore(new MemoryDisk(COUNTER_MACHINE, 'model'))];
   const taken = [];
   for (let slot = 1; slot <= 150; slot += 1) {
     await Promise.all([write(store, slot), write(model, slot)]);
@@ -86,7 +88,10 @@ test('a snapshot is unaffected by later writes and checkpoints, even while it is
 });
 
 test('a restart finds the unfinished holds, both in the journal and in checkpoints', async (t) => {
-  const [directory, model] = [await temporaryDirectory(t), new MemoryStore(new MemoryDisk('model'))];
+  const [directory, model] = [
+    await temporaryDirectory(t),
+    new MemoryStore(new MemoryDisk(COUNTER_MACHINE, 'model')),
+  ];
   let store = await open(t, directory);
   for (const one of [store, model])
     await persistRows(one, [{ ...row('old', 'k', 1, 1), content: UNFINISHED }]);

@@ -1,4 +1,5 @@
 /** A real store on a small disk. */
+
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -7,6 +8,7 @@ import { SnapshotAbortedError } from '../../../src/consensus/store/errors.ts';
 import { JOURNAL_BYTES } from '../../../src/consensus/store/journal.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { Space } from '../../../src/consensus/store/space.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { eventually } from '../../cluster/processes.ts';
 import { mountDisk, resizeDisk } from './disk.ts';
 import { chosen, counterWrite, deletion, persist, writeOf } from './samples.ts';
@@ -28,7 +30,7 @@ async function storeOn(t: ExecutionContext, size: string) {
       seen.aborts += 1;
     },
   };
-  const store = await openLmdbStore({ directory, durability: 'disk', space });
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk', space });
   t.teardown(() => store.close());
   const write = (batch: number) =>
     persist(store, writeOf(...namesOf(batch).map((name) => counterWrite(name, chosen(1)))));
@@ -74,7 +76,7 @@ test('a store opens on a full disk by releasing the unused part of its journal',
   t.true(journalBytes() >= 4 * MIB);
   await resizeDisk(directory, String(await usedBytes(directory)));
   for (const _start of [1, 2]) {
-    const reopened = await openLmdbStore({ directory, durability: 'disk' });
+    const reopened = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
     t.is(reopened.names(null, Infinity).length, 5_000);
     await reopened.close();
   }

@@ -1,7 +1,7 @@
 /** What was purged or billed stays that way, whatever the clocks do (docs/internals/protocol.md, "Closed time"). */
+
 import test from 'ava';
 import { FINAL_AFTER_MS } from '../../../src/base/limits.ts';
-import type { CoreReply, Done } from '../../../src/consensus/engine/requests.ts';
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { usageOf } from '../../../src/counter/limits/usage.ts';
 import type { BatchedOperation } from '../../../src/counter/operation.ts';
@@ -9,8 +9,9 @@ import { GET } from '../../../src/counter/ops/get.ts';
 import { zero } from '../../../src/counter/state/state.ts';
 import { visibleValue } from '../../../src/counter/value.ts';
 import { plainKey, withKey } from '../../../src/service/api/keys.ts';
+import type { CounterCoreReply, CounterDone } from '../../../src/service/api/replies.ts';
 import { backupOf } from '../../../src/service/backup/export.ts';
-import type { Core } from '../../../src/service/counter-core.ts';
+import type { CounterCore } from '../../../src/service/counter-core.ts';
 import { PLAIN } from '../../counter/operations.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { holders, purge } from './steps.ts';
@@ -25,11 +26,11 @@ const expiring = (time: number): BatchedOperation => ({
   only: [],
 });
 
-type Request = (core: Core, done: Done) => void;
+type Request = (core: CounterCore, done: CounterDone) => void;
 
 /** The total that a client sees, or the type of the reply if it has none. */
 function ask(cluster: TestCluster, node: NodeId, request: Request): bigint | string {
-  const replies: CoreReply[] = [];
+  const replies: CounterCoreReply[] = [];
   request(cluster.testNode(node).core, (reply) => replies.push(reply));
   cluster.settle();
   const [reply] = replies;

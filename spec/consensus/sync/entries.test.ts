@@ -1,9 +1,10 @@
 /** How entries get from a counter's state to every node's rows, and leave both again (docs/internals/protocol.md, "Entries"). */
+
 import test from 'ava';
 import { MAX_RETENTION_MS, PURGE_DELAY_MS } from '../../../src/base/limits.ts';
 import { NO_ENTRIES, rowsAbove } from '../../../src/consensus/register/recent-entries.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
 import { entryKey } from '../../../src/consensus/store/store.ts';
+import { counterVote } from '../../../src/counter/machine.ts';
 import { KEYED_COMMAND_TIMEOUT_MS, stateOf, zero } from '../../../src/counter/state/state.ts';
 import { NOTHING } from '../../../src/counter/value.ts';
 import { keyed } from '../../counter/batches.ts';

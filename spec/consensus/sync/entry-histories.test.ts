@@ -1,4 +1,5 @@
 /** Histories in which a node could lose an entry, and that the simulation rarely finds. Each catches a mutant. */
+
 import test from 'ava';
 import { MAX_RETENTION_MS } from '../../../src/base/limits.ts';
 import {
@@ -8,7 +9,7 @@ import {
   type Vote,
   voteId,
 } from '../../../src/consensus/paxos/ballot.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
+import { counterVote } from '../../../src/counter/machine.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { type CounterState, withEntries } from '../../../src/counter/state/state.ts';
 import { plainKey, withKey } from '../../../src/service/api/keys.ts';

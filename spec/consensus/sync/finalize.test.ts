@@ -1,8 +1,10 @@
 /** Can a write be charged to a period after a report has shown that period as final? */
+
 import test from 'ava';
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { SNAPSHOT_TIMEOUT_TICKS } from '../../../src/consensus/sync/snapshots.ts';
 import { usageOf } from '../../../src/counter/limits/usage.ts';
+import type { CounterState } from '../../../src/counter/state/state.ts';
 import { NOTHING } from '../../../src/counter/value.ts';
 import { plainKey, withKey } from '../../../src/service/api/keys.ts';
 import { PLAIN } from '../../counter/operations.ts';
@@ -34,7 +36,7 @@ function beforeMidnight(): TestCluster {
 
 /** January's usage in a snapshot at b, or why there is none. */
 function january(cluster: TestCluster, finalizers: Finalizers) {
-  const results: SnapshotResult[] = [];
+  const results: SnapshotResult<CounterState>[] = [];
   const { core, disk } = cluster.testNode('b');
   const read = () => readSnapshot(core, disk, (result) => results.push(result), finalizers === 'all');
   cluster.setTime(LATER);

@@ -5,8 +5,8 @@ import fc from 'fast-check';
 import { nodeEndpoint, normalizeNode } from '../../../src/consensus/cluster/addresses.ts';
 import { HEARTBEAT } from '../../../src/consensus/codec/frame.ts';
 import { encodeFrame } from '../../../src/consensus/codec/messages.ts';
-import { byName } from '../../../src/consensus/codec/node-table.ts';
 import { MAX_FRAME_BYTES } from '../../../src/consensus/transport/channel.ts';
+import { BY_NAME } from '../codec/numbered.ts';
 import { fields } from '../codec/written.ts';
 import { downs, numbered, portOf, received, startNode, type TestNode, tick, until } from './nodes.ts';
 import { type Call, call, frame, helloOf, serve, welcome } from './raw.ts';
@@ -48,7 +48,7 @@ for (const [what, bytes, reason] of garbage) {
     const b = await startNode('127.0.0.2');
     b.configure([caller, b.node]);
     const called = await linkedCall(b);
-    called.socket.write(Buffer.concat([bytes, encodeFrame([numbered(1)], byName).frame]));
+    called.socket.write(Buffer.concat([bytes, encodeFrame([numbered(1)], BY_NAME).frame]));
     await until(() => downs(b).length > 0);
     t.regex(downs(b)[0] ?? '', reason);
     await called.closed;
@@ -97,7 +97,7 @@ test('frames that arrive in the same chunk as the link confirmation are delivere
     isCut = true;
   });
   const messages = Array.from({ length: 5_000 }, (_, index) => numbered(index));
-  called.socket.write(Buffer.concat([HEARTBEAT, encodeFrame(messages, byName).frame]));
+  called.socket.write(Buffer.concat([HEARTBEAT, encodeFrame(messages, BY_NAME).frame]));
   await until(() => isCut || b.events.length > 1);
   t.deepEqual([received(b), downs(b)], [messages, []]);
   called.socket.destroy();

@@ -11,10 +11,10 @@ import {
   withFloor,
   withHorizon,
 } from '../../../src/consensus/register/acks.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
 import { Channel, MAX_FRAME_BYTES } from '../../../src/consensus/transport/channel.ts';
 import { Link, type LinkOptions } from '../../../src/consensus/transport/link.ts';
 import { linkTimings } from '../../../src/consensus/transport/timings.ts';
+import { COUNTER_MACHINE, counterVote } from '../../../src/counter/machine.ts';
 import { zero } from '../../../src/counter/state/state.ts';
 import { numbered } from './nodes.ts';
 
@@ -24,6 +24,7 @@ function linkOn(socket: Duplex, options: Pick<LinkOptions, 'log' | 'receive'>): 
   };
   const channel = new Channel(socket, { frame: () => {}, drained: () => {}, closed });
   return new Link({
+    machine: COUNTER_MACHINE,
     peer: 'b',
     channel,
     timings: () => linkTimings(3),

@@ -5,13 +5,13 @@ import { HEARTBEAT_TIMEOUT_MS, ticks, UNSCALED_NODES } from '../../../src/base/l
 import { nodeEndpoint } from '../../../src/consensus/cluster/addresses.ts';
 import { HEARTBEAT } from '../../../src/consensus/codec/frame.ts';
 import { encodeFrame } from '../../../src/consensus/codec/messages.ts';
-import { byName } from '../../../src/consensus/codec/node-table.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
 import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
 import { HELLO_HEADER, LINK_PROTOCOL } from '../../../src/consensus/transport/hello.ts';
 import { MAX_DIAL_BACKOFF_MS } from '../../../src/consensus/transport/timings.ts';
+import { counterVote } from '../../../src/counter/machine.ts';
 import { zero } from '../../../src/counter/state/state.ts';
+import { BY_NAME } from '../codec/numbered.ts';
 import {
   downs,
   link,
@@ -115,7 +115,7 @@ test('node IDs decode correctly even if the two sides list the nodes in a differ
 });
 
 test('frames that arrive in the same chunk as the upgrade request or response are delivered', async (t) => {
-  const frame = encodeFrame([numbered(7)], byName).frame;
+  const frame = encodeFrame([numbered(7)], BY_NAME).frame;
   const b = await startNode('127.0.0.2');
   const caller = '127.0.0.1:9';
   b.configure([caller, b.node]);

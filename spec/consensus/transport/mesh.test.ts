@@ -1,4 +1,4 @@
-/** Relaying and the verdicts on slow nodes, in virtual time. spec/simulation/partial checks progress under random faults. */
+/** Relaying and the verdicts on slow nodes, in virtual time. spec/simulation/counter/partial checks progress under random faults. */
 import test from 'ava';
 import { SLOW_COOLDOWN_MS, ticks } from '../../../src/base/limits.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
@@ -6,8 +6,8 @@ import { GONE } from '../../../src/consensus/transport/hello.ts';
 import type { Link } from '../../../src/consensus/transport/link.ts';
 import { SLOW_LINK_COOLDOWN_MS } from '../../../src/consensus/transport/mesh.ts';
 import { IDLE_PADDING_INTERVAL_MS } from '../../../src/consensus/transport/prober.ts';
-import { CUT, starve } from '../../simulation/partial/faults.ts';
-import { INTACT, type Machine, Site, type Wire } from '../../simulation/partial/site.ts';
+import { CUT, starve } from '../../simulation/counter/partial/faults.ts';
+import { INTACT, type Machine, Site, type Wire } from '../../simulation/counter/partial/site.ts';
 import { numbered } from './nodes.ts';
 
 function add(machine: Machine, counter: string): void {

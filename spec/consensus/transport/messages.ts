@@ -10,13 +10,14 @@ import type {
   TermMessage,
 } from '../../../src/consensus/cluster/messages.ts';
 import { decodeFrame, type FrameListener } from '../../../src/consensus/codec/messages.ts';
-import type { NodeCodec } from '../../../src/consensus/codec/protocol.ts';
+import type { Formats } from '../../../src/consensus/codec/protocol.ts';
 import { MAX_SLOTS_PER_RANGE } from '../../../src/consensus/codec/term-messages.ts';
 import type { Ballot, Vote, VoteId } from '../../../src/consensus/paxos/ballot.ts';
 import type { RoundId } from '../../../src/consensus/paxos/message.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
+import type { BatchNumber } from '../../../src/consensus/register/state.ts';
 import { encodeContent } from '../../../src/counter/entries/entry.ts';
-import type { BatchNumber, CounterState } from '../../../src/counter/state/state.ts';
+import { counterVote } from '../../../src/counter/machine.ts';
+import type { CounterState } from '../../../src/counter/state/state.ts';
 import * as arbitrary from '../codec/arbitraries.ts';
 import { numbered } from '../codec/numbered.ts';
 import { memberMessage, oneOf, type Table } from './member-messages.ts';
@@ -201,7 +202,7 @@ export function aboutCounter(message: fc.Arbitrary<CounterMessage>): fc.Arbitrar
 export const IGNORING: FrameListener = { clock: () => {}, acks: () => {}, time: () => {} };
 
 /** The receiving end of a link: decodes successive frame payloads. */
-export function reader(table: NodeCodec = nodes): (payload: Buffer) => PeerMessage[] {
+export function reader(table: Formats = nodes): (payload: Buffer) => PeerMessage[] {
   return (payload) => decodeFrame(payload, table, IGNORING);
 }
 

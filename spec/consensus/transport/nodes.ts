@@ -17,6 +17,7 @@ import type { Acks } from '../../../src/consensus/register/acks.ts';
 import { GONE, type Hello, type LinkSettings } from '../../../src/consensus/transport/hello.ts';
 import { Links } from '../../../src/consensus/transport/links.ts';
 import type { Invitation, PeerHandlers } from '../../../src/consensus/transport/peer-routes.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { STOPPED_GAUGES } from '../cluster/clock.ts';
 
 export type LinkEvent =
@@ -72,6 +73,7 @@ export async function startNode(
   const app = new Koa();
   app.on('error', (error, ctx?: Koa.Context) => void failures.push({ path: ctx?.path, error }));
   const links = new Links({
+    machine: COUNTER_MACHINE,
     log: (level, event, fields = {}) => void logged.push({ level, event, fields }),
     random: () => 0.5,
     gauges: STOPPED_GAUGES,

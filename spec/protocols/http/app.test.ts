@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { ConfigRequest } from '../../../src/service/api/service.ts';
+import type { ConfigRequest } from '../../../src/consensus/membership/results.ts';
 import { ask, serve } from './harness.ts';
 
 test('POST /config normalizes addresses and preserves their order', async (t) => {

@@ -1,8 +1,9 @@
 /** Error codes on the paths that the OpenAPI tests don't reach: raw sockets, readiness and forwarded changes. */
+
 import test from 'ava';
 import { forward } from '../../../src/consensus/membership/reconfiguration.ts';
+import type { ConfigResult } from '../../../src/consensus/membership/results.ts';
 import { createPeerClient } from '../../../src/consensus/transport/peer-client.ts';
-import type { ConfigResult } from '../../../src/service/api/service.ts';
 import { ask, connectRaw, post, serve } from './harness.ts';
 
 for (const [what, request, code] of [

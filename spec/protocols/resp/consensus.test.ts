@@ -1,10 +1,11 @@
 /** Redis commands against a real in-process cluster: atomicity, no-op commands and overflow. */
+
 import test from 'ava';
 import { MAX_WAITING, OPERATIONS_PER_BATCH } from '../../../src/base/limits.ts';
-import type { CoreReply } from '../../../src/consensus/engine/requests.ts';
 import { HIGHEST, LOWEST } from '../../../src/counter/limits/bounds.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
+import type { CounterCoreReply } from '../../../src/service/api/replies.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
 import { uuidAt } from '../../counter/uuids.ts';
 import { clientOf, writesOf } from './in-process.ts';
@@ -95,7 +96,8 @@ test('an operation that arrives during a read is not answered from it', (t) => {
   const cluster = connected();
   const [a, c] = [cluster.testNode('a'), cluster.testNode('c')];
   const before: unknown[] = [];
-  const note = (reply: CoreReply) => before.push(reply.type === 'applied' ? reply.result.before : reply.type);
+  const note = (reply: CounterCoreReply) =>
+    before.push(reply.type === 'applied' ? reply.result.before : reply.type);
   c.core.apply('k', DELETE, note);
   // The replies to c's read are delayed until a has created the counter.
   cluster.isLost = (_from, to) => to === 'c';

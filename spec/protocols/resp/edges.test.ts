@@ -1,10 +1,11 @@
 import test from 'ava';
 import { ByteReader } from '../../../src/base/bytes.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../../../src/base/limits.ts';
-import { decodeCommand, encodeCommand } from '../../../src/consensus/codec/protocol.ts';
+import { decodeState } from '../../../src/counter/machine.ts';
 import type { Operation } from '../../../src/counter/operation.ts';
+import { decodeCommand, encodeCommand } from '../../../src/counter/state/command-format.ts';
 import { apply, zero } from '../../../src/counter/state/state.ts';
-import { decodeState, encodeState } from '../../../src/counter/state/state-format.ts';
+import { encodeState } from '../../../src/counter/state/state-format.ts';
 import { numbered } from '../../consensus/codec/numbered.ts';
 import { written } from '../../consensus/codec/written.ts';
 import { at, keyed, opsBatch, run, sumBatch } from '../../counter/batches.ts';

@@ -8,7 +8,7 @@ import { latestValue, NOTHING, visibleValue } from '../../../src/counter/value.t
 import type { LocalView } from '../../../src/service/api/all-or-nothing.ts';
 import type { Execute, Part, Request, Result } from '../../../src/service/api/execute.ts';
 import { holdKey, type KeyName, plainKey, withKey } from '../../../src/service/api/keys.ts';
-import type { Core } from '../../../src/service/counter-core.ts';
+import type { CounterCore } from '../../../src/service/counter-core.ts';
 import { type Intercept, TestService, type TestServiceOptions } from '../../app/node/test-service.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
 
@@ -47,7 +47,7 @@ export class ApiCluster {
   }
 }
 
-export function viewOf(core: Core, clock: { readonly time: number }): LocalView {
+export function viewOf(core: CounterCore, clock: { readonly time: number }): LocalView {
   return {
     peek: (counter) => latestValue(core.peek(counter) ?? NOTHING, clock.time),
   };

@@ -1,8 +1,8 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, SEQUENCE_RETENTION_MS } from '../../../src/base/limits.ts';
+import { ID_LENGTH } from '../../../src/consensus/register/recent-entries.ts';
 import { isSameRequest } from '../../../src/counter/entries/digest.ts';
-import { ID_LENGTH } from '../../../src/counter/entries/entry.ts';
 import type { Bounds } from '../../../src/counter/limits/bounds.ts';
 import type { Limit } from '../../../src/counter/limits/meters.ts';
 import {

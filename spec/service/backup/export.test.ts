@@ -1,10 +1,11 @@
 import test from 'ava';
 import type { VoteId } from '../../../src/consensus/paxos/ballot.ts';
 import { NO_ENTRIES, stamped, withEntry } from '../../../src/consensus/register/recent-entries.ts';
-import { counterVote } from '../../../src/consensus/register/vote.ts';
 import { entryKey } from '../../../src/consensus/store/store.ts';
 import { encodeContent } from '../../../src/counter/entries/entry.ts';
 import { rejectedHold } from '../../../src/counter/holds/holds.ts';
+import { COUNTER_MACHINE, counterVote } from '../../../src/counter/machine.ts';
+import type { CounterTypes } from '../../../src/counter/state/state.ts';
 import { type CounterState, withEntries } from '../../../src/counter/state/state.ts';
 import { backupOf, type ExportOptions } from '../../../src/service/backup/export.ts';
 import { type CounterRecord, isEntry } from '../../../src/service/backup/records.ts';
@@ -13,7 +14,11 @@ import { BALLOT, idOf, pending, state, vote } from '../../consensus/store/sample
 
 const LOCAL: ExportOptions = { self: 'survivor', now: 0, isSynchronized: true };
 
-function exportOf(disk: MemoryDisk, commitPoint: VoteId | null, options: Partial<ExportOptions> = {}) {
+function exportOf(
+  disk: MemoryDisk<CounterTypes>,
+  commitPoint: VoteId | null,
+  options: Partial<ExportOptions> = {},
+) {
   disk.shared = { ...disk.shared, commitPoint };
   const { records } = backupOf(snapshotOf(disk), { ...LOCAL, ...options });
   const all = [];
@@ -23,15 +28,15 @@ function exportOf(disk: MemoryDisk, commitPoint: VoteId | null, options: Partial
   return { counters, entries: all.filter(isEntry), incomplete: next.value };
 }
 
-function diskWith(chosen: CounterState): MemoryDisk {
-  const disk = new MemoryDisk('disk');
+function diskWith(chosen: CounterState): MemoryDisk<CounterTypes> {
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'disk');
   disk.counters.set('k', { promise: null, vote: null, chosen: counterVote(BALLOT, 1, chosen) });
   return disk;
 }
 
 test('a local export includes a vote that the node has accepted but not learned to be chosen, unless it has lost', (t) => {
   const [first, second] = [vote(1, 5n), vote(2, 10n)];
-  const disk = new MemoryDisk('disk');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'disk');
   disk.counters.set('accepted', { promise: BALLOT, vote: second, chosen: first });
   disk.counters.set('learned', { promise: BALLOT, vote: first, chosen: second });
   disk.counters.set('new', { promise: BALLOT, vote: second, chosen: null });
@@ -43,7 +48,7 @@ test('a local export includes a vote that the node has accepted but not learned 
 });
 
 test('a linearizable export has neither open votes nor pending increments', (t) => {
-  const disk = new MemoryDisk('disk');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'disk');
   disk.counters.set('k', { promise: BALLOT, vote: vote(2, 10n), chosen: vote(1, 5n) });
   disk.allPending.set('k', pending(1));
   t.deepEqual(exportOf(disk, idOf(1), { self: null }).counters, [{ name: 'k', value: '5' }]);
@@ -86,7 +91,7 @@ test('a local export has the entries of an open vote exactly if it has its state
     (all, one) => withEntry(all, one, false),
     NO_ENTRIES,
   );
-  const disk = new MemoryDisk('disk');
+  const disk = new MemoryDisk(COUNTER_MACHINE, 'disk');
   const open = counterVote(BALLOT, 2, withEntries(state(2n), stamped(recent, BALLOT, 2)));
   disk.counters.set('k', { promise: BALLOT, vote: open, chosen: vote(1) });
   for (const letter of ['b', 'c']) {

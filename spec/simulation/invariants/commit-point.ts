@@ -5,8 +5,8 @@ import {
   type Vote,
   type VoteId,
 } from '../../../src/consensus/paxos/ballot.ts';
-import { type CounterState, zero } from '../../../src/counter/state/state.ts';
-import { encodeState } from '../../../src/counter/state/state-format.ts';
+import type { State } from '../../../src/consensus/register/state.ts';
+import type { StateFormat } from '../../../src/consensus/register/vote.ts';
 import { describeVote } from '../journal.ts';
 import { Violation } from '../violation.ts';
 
@@ -14,11 +14,11 @@ import { Violation } from '../violation.ts';
 export interface Claim {
   readonly node: NodeId;
   readonly id: VoteId;
-  readonly state: CounterState;
+  readonly state: State;
 }
 
 /** Whether a state may be replaced by the zero state. */
-export type IsDead = (state: CounterState) => boolean;
+export type IsDead = (state: State) => boolean;
 
 /**
  * Checks the commit point invariant for one counter: an effective chosen vote has the state of the highest vote, up to
@@ -27,13 +27,15 @@ export type IsDead = (state: CounterState) => boolean;
  */
 export class ChosenVotes {
   /** In ascending order. */
-  readonly votes: Vote<CounterState>[] = [];
+  readonly votes: Vote<State>[] = [];
   /** `#claims[n]` is the highest claim that has exactly `n` chosen votes at or below it. */
   readonly #claims: (Claim | null)[] = [null];
+  readonly #format: StateFormat;
   readonly #counter: string;
   readonly #isDead: IsDead;
 
-  constructor(counter: string, isDead: IsDead) {
+  constructor(format: StateFormat, counter: string, isDead: IsDead) {
+    this.#format = format;
     this.#counter = counter;
     this.#isDead = isDead;
   }
@@ -44,7 +46,7 @@ export class ChosenVotes {
     if (compareVotes(claim.id, this.#claims[count]?.id ?? null) > 0) this.#claims[count] = claim;
   }
 
-  choose(vote: Vote<CounterState>): void {
+  choose(vote: Vote<State>): void {
     const count = this.#countUpTo(vote);
     const claim = this.#claims[count] ?? null;
     const isPassed = claim !== null && compareVotes(claim.id, vote) >= 0;
@@ -57,9 +59,9 @@ export class ChosenVotes {
     return this.votes.findLastIndex((vote) => compareVotes(vote, id) <= 0) + 1;
   }
 
-  #check({ node, id, state }: Claim, chosen: Vote<CounterState> | null, verb: string): void {
-    const actual = chosen?.state ?? zero;
-    if (isSameState(state, actual) || (this.#isDead(state) && this.#isDead(actual))) return;
+  #check({ node, id, state }: Claim, chosen: Vote<State> | null, verb: string): void {
+    const actual = chosen?.state ?? this.#format.zero;
+    if (isSameState(this.#format, state, actual) || (this.#isDead(state) && this.#isDead(actual))) return;
     const claimed = describeVote({ ballot: id.ballot, slot: id.slot, state });
     throw new Violation(
       'commit point',
@@ -70,14 +72,15 @@ export class ChosenVotes {
 
 /** The effective chosen vote, as a claim. Deliberately does not use the learner, which is under test. */
 export function claimOf(
+  { zero }: StateFormat,
   node: NodeId,
-  chosen: Vote<CounterState> | null,
+  chosen: Vote<State> | null,
   commitPoint: VoteId | null,
 ): Claim | null {
   const id = higherVote<VoteId>(chosen, commitPoint);
   return id === null ? null : { node, id, state: chosen?.state ?? zero };
 }
 
-export function isSameState(a: CounterState, b: CounterState): boolean {
+export function isSameState({ encodeState }: StateFormat, a: State, b: State): boolean {
   return a === b || encodeState(a) === encodeState(b);
 }

@@ -1,7 +1,7 @@
 import { compareVotes, type NodeId, type Vote } from '../../../src/consensus/paxos/ballot.ts';
 import { type EntryRow, rowsAbove } from '../../../src/consensus/register/recent-entries.ts';
+import type { State } from '../../../src/consensus/register/state.ts';
 import { type EntryWrite, entryKey, type SharedState } from '../../../src/consensus/store/store.ts';
-import type { CounterState } from '../../../src/counter/state/state.ts';
 import type { MemoryDisk } from '../../consensus/store/memory-store.ts';
 import { describeVote } from '../journal.ts';
 import { Violation } from '../violation.ts';
@@ -14,7 +14,7 @@ export class ChosenEntries {
   /** Every version of each entry that a chosen vote has written, by key, in ascending order of their stamps. */
   readonly #versions = new Map<string, EntryRow[]>();
 
-  choose(counter: string, vote: Vote<CounterState>): void {
+  choose(counter: string, vote: Vote<State>): void {
     for (const row of rowsAbove(vote.state.entries, counter, null)) {
       const key = entryKey(row);
       if (compareVotes(row.stamp, vote) !== 0) this.#checkStamp(`${describeVote(vote)} carries`, row);

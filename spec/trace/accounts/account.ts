@@ -5,7 +5,7 @@
 
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
-import type { BatchNumber } from '../../../src/counter/state/state.ts';
+import type { BatchNumber } from '../../../src/consensus/register/state.ts';
 import type { CounterEvent } from '../../../src/service/trace/events.ts';
 import type { Part } from '../names.ts';
 import type { Rules } from '../rules/rule.ts';

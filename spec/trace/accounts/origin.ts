@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
-import type { BatchNumber } from '../../../src/counter/state/state.ts';
+import type { BatchNumber } from '../../../src/consensus/register/state.ts';
 import { numberText } from '../../../src/service/trace/events.ts';
 import { numberOf, type Part, partOf, sentOf } from '../names.ts';
 import { recordOf } from '../rules/disk.ts';

@@ -4,7 +4,7 @@ import { compareVotes } from '../../../src/consensus/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
 import { ackOf, mergeAcks } from '../../../src/consensus/register/acks.ts';
 import { closedFor } from '../../../src/consensus/register/closed-time.ts';
-import type { BatchNumber } from '../../../src/counter/state/state.ts';
+import type { BatchNumber } from '../../../src/consensus/register/state.ts';
 import { numberText } from '../../../src/service/trace/events.ts';
 import { acksOf, nameOf } from '../names.ts';
 import type { NodeSpec } from '../nodes.ts';

@@ -2,8 +2,8 @@
 
 import { PURGE_DELAY_MS } from '../../../src/base/limits.ts';
 import { compareVotes, higherVote } from '../../../src/consensus/paxos/ballot.ts';
+import type { ApplyContext } from '../../../src/consensus/register/machine.ts';
 import { evicted, restamped, rowsAbove, stamped } from '../../../src/consensus/register/recent-entries.ts';
-import type { KeyContext } from '../../../src/counter/entries/keys.ts';
 import { type CounterState, withEntries } from '../../../src/counter/state/state.ts';
 import { rowText } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
@@ -142,7 +142,7 @@ export function withStamps(built: CounterState, line: Accept): CounterState {
 }
 
 /** Rule 4. Checks the proposer's lookups, and returns a context that repeats them. `base` is null if it is unknown. */
-export function keyContextOf(site: Site, base: CounterState | null, line: Accept): KeyContext {
+export function keyContextOf(site: Site, base: CounterState | null, line: Accept): ApplyContext {
   const { spec, host } = site;
   const { commitPoint, acks } = host.memory;
   const { lookups = [], isFull = false, capacity: maxRecentBytes } = line;

@@ -1,8 +1,9 @@
 /** Says independently of the nodes' state machine what one batch may do to a hold (docs/internals/protocol.md, "Holds", rule 7). */
+
 import { isDeepStrictEqual } from 'node:util';
+import type { ApplyContext } from '../../../src/consensus/register/machine.ts';
 import { recentEntry } from '../../../src/consensus/register/recent-entries.ts';
 import { decodeContent, type Hold } from '../../../src/counter/entries/entry.ts';
-import type { KeyContext } from '../../../src/counter/entries/keys.ts';
 import type { KeyedOperation } from '../../../src/counter/operation.ts';
 import type { Command, CounterState } from '../../../src/counter/state/state.ts';
 import { demand } from '../violation.ts';
@@ -12,7 +13,7 @@ export function checkHolds(
   before: CounterState,
   command: Command,
   after: CounterState,
-  { counter, stored, now }: KeyContext,
+  { counter, stored, now }: ApplyContext,
 ): void {
   if (command.type !== 'ops') return;
   for (const [id, operations] of Map.groupBy(command.keyed, ({ key }) => key.id)) {

@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
+import type { BatchNumber } from '../../../src/consensus/register/state.ts';
 import { decodeVerdicts } from '../../../src/counter/entries/keys.ts';
 import {
   applyOperation,
@@ -14,7 +15,6 @@ import {
 import type { OperationResult } from '../../../src/counter/result.ts';
 import {
   type AppliedBatch,
-  type BatchNumber,
   type OperationBatch,
   outcomeOf,
   valueIn,

@@ -11,7 +11,7 @@ import {
   voteId,
 } from '../../../src/consensus/paxos/ballot.ts';
 import { currentOf } from '../../../src/consensus/register/closed-time.ts';
-import type { KeyContext } from '../../../src/counter/entries/keys.ts';
+import type { ApplyContext } from '../../../src/consensus/register/machine.ts';
 import { apply, type Command, compacted, needsTime } from '../../../src/counter/state/state.ts';
 import { digest } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
@@ -200,7 +200,7 @@ function applied(
   { spec, host }: Site,
   before: Content,
   { batches }: Accept,
-  context: KeyContext,
+  context: ApplyContext,
 ): Omit<Content, 'source'> {
   const { nodes, leavers } = spec.epochs.viewOf(host.id);
   const members = [...nodes, ...leavers];

@@ -1,9 +1,11 @@
 /** `quorate check`: verifies a stopped node's data directory and suggests next steps. */
+
 import { join } from 'node:path';
 import { explain } from '../../base/observe/explain.ts';
 import { type Membership, membersOf } from '../../consensus/cluster/membership.ts';
 import { StoreInUseError } from '../../consensus/store/errors.ts';
 import type { Checked, StoreContents } from '../../consensus/store/offline.ts';
+import { COUNTER_MACHINE } from '../../counter/machine.ts';
 
 export interface CheckOptions {
   /** The parent of the data directories, as in `quorate start`. */
@@ -17,7 +19,7 @@ type Advice = readonly (readonly [sentence: string, command?: string])[];
 /** Returns the exit code: 0 if the data is intact, and 1 if it is damaged. */
 export async function checkData(id: string, options: CheckOptions): Promise<number> {
   const { checkStore } = await import('../../consensus/store/offline.ts');
-  const checked = await checkStore(join(options.data, id)).catch((error: unknown) => {
+  const checked = await checkStore(COUNTER_MACHINE, join(options.data, id)).catch((error: unknown) => {
     if (!(error instanceof StoreInUseError)) throw error;
     throw new Error(
       `${error.directory} is in use by a running node. Stop the node first, or inspect it with: quorate members`,

@@ -1,4 +1,5 @@
 /** `quorate export`: writes a backup of all counters. */
+
 import { randomUUID } from 'node:crypto';
 import { createWriteStream, rmSync } from 'node:fs';
 import { open as openFile, realpath, rename, stat } from 'node:fs/promises';
@@ -10,6 +11,7 @@ import type { StreamedResponse } from '../../base/net/http-client.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
 import { foundersOf } from '../../consensus/cluster/membership.ts';
 import { syncDirectory } from '../../consensus/store/directory.ts';
+import { COUNTER_MACHINE } from '../../counter/machine.ts';
 import { backupOf } from '../../service/backup/export.ts';
 import { BackupParser, writeBackup } from '../../service/backup/file.ts';
 import { failOver } from './failover.ts';
@@ -191,7 +193,7 @@ async function fromDirectory(directory: string, output: string | undefined): Pro
     damaged += 1;
     console.error(`Skipped: ${message}`);
   };
-  return withStoredSnapshot(directory, skip, async (snapshot, self, membership) => {
+  return withStoredSnapshot(COUNTER_MACHINE, directory, skip, async (snapshot, self, membership) => {
     if (membership?.backup !== undefined && !membership.isRestored)
       throw new Error(`${directory} has only a part of a backup, because its restore did not finish`);
     const cluster = foundersOf(membership);

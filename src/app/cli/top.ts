@@ -1,4 +1,5 @@
 /** `quorate top`: the hottest and the most rejected counters. Clients use all nodes, so it adds up what each one has seen. */
+
 import { count, escapeName, restriction } from '../../../dashboard/format.ts';
 import { MAX_TOP } from '../../base/limits.ts';
 import type { TopReport } from '../../protocols/http/routes/activity.ts';

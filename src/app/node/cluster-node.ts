@@ -6,6 +6,7 @@ import type { Log } from '../../base/observe/log.ts';
 import { throttled } from '../../base/observe/throttle.ts';
 import { nextTurn } from '../../base/overload/turns.ts';
 import { MEMORY } from '../../base/runtime/memory.ts';
+import type { ListenAddress } from '../../consensus/cluster/addresses.ts';
 import { ClusterClock } from '../../consensus/cluster/clocks.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
 import type { Instance } from '../../consensus/cluster/instance.ts';
@@ -17,10 +18,13 @@ import {
   nameAt,
   relocated,
 } from '../../consensus/cluster/membership.ts';
+import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE } from '../../consensus/engine/group-commit.ts';
 import { Admission, admissionWarnings, logAbandoned } from '../../consensus/membership/admission.ts';
 import { Bootstrap } from '../../consensus/membership/bootstrap.ts';
 import { CloneDetector } from '../../consensus/membership/clone-detection.ts';
 import { Reachability, readinessOf, reportOf } from '../../consensus/membership/report.ts';
+import type { Readiness } from '../../consensus/membership/results.ts';
+import { LIST_CHANGED } from '../../consensus/membership/results.ts';
 import { isHere, linkSettingsOf, locate } from '../../consensus/membership/self-discovery.ts';
 import type { NodeId } from '../../consensus/paxos/ballot.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
@@ -29,19 +33,15 @@ import type { NodeStore } from '../../consensus/store/store.ts';
 import { clusterOf, type Hello, type LinkSettings } from '../../consensus/transport/hello.ts';
 import type { Links, LinksListener } from '../../consensus/transport/links.ts';
 import { INVITATION_PATH } from '../../consensus/transport/peer-routes.ts';
-import { LIST_CHANGED } from '../../service/api/reasons.ts';
-import type { ConfigReport, OverloadScope, Readiness } from '../../service/api/service.ts';
-import { Core } from '../../service/counter-core.ts';
-import type { ListenAddress, Settings } from '../../service/settings.ts';
+import type { ConfigReport, OverloadScope, RedisAddress } from '../../service/api/service.ts';
+import { CounterCore } from '../../service/counter-core.ts';
+import type { Settings } from '../../service/settings.ts';
 import type { TraceFile } from '../../service/trace/file.ts';
 import { TraceRecorder } from '../../service/trace/recorder.ts';
+import { advertisedRedis, redisAddressIn } from './redis-addresses.ts';
 
 /** 2025-01-01. A clock that shows an earlier date has not been set, as after a boot without a battery. */
 const EARLIEST_WALL_CLOCK_MS = 1_735_689_600_000;
-/** If the previous flush had this many counters, the next one waits for as many to accumulate. */
-export const GROUP_COMMIT_SIZE = 16;
-/** The longest that a flush waits for them. It is shorter than a tick, so it has its own timer. */
-export const GROUP_COMMIT_DELAY_MS = 1;
 /**
  * A node without a majority disconnects its long-lived clients after this long, and after a start, lets increments wait for
  * this long. A link opens or recovers much sooner.
@@ -92,7 +92,7 @@ export class ClusterNode {
   readonly #options: ClusterNodeOptions;
   readonly #instance: Instance;
   #membership: Membership | null = null;
-  #core: Core | null = null;
+  #core: CounterCore | null = null;
   #failure: Error | null = null;
   /** The last sequence number used by earlier cores in this process. */
   #lastSequence = 0;
@@ -108,6 +108,8 @@ export class ClusterNode {
   #hasSettled = false;
   /** New addresses that peers have announced, and that are being verified. */
   readonly #verifying = new Set<Address>();
+  /** What each node has announced in its latest hello. */
+  readonly #redisAddresses = new Map<NodeId, RedisAddress>();
   readonly #peerLog: Log;
 
   constructor(options: ClusterNodeOptions) {
@@ -143,7 +145,7 @@ export class ClusterNode {
     this.links = options.createLinks({
       up: (peer, hello) => {
         this.reachability.changed(peer);
-        this.reachability.servesRedis(peer, hello.redis);
+        this.#redisAddresses.set(peer, redisAddressIn(hello.attributes));
         this.clock.peersChanged();
         this.#core?.linkUp(peer, hello, hello.initialAddress, hello.supportedVersion);
         this.cloneDetector.linkUp(hello);
@@ -175,7 +177,7 @@ export class ClusterNode {
   }
 
   /** Null while this node is unconfigured or rejected. */
-  get core(): Core | null {
+  get core(): CounterCore | null {
     return this.#core;
   }
 
@@ -218,7 +220,7 @@ export class ClusterNode {
   }
 
   /** The voters that have exchanged hellos with this node, but have no link to it yet. Empty unless it has just started. */
-  #awaitedPeers({ age, minTimeout, members }: Core): Address[] {
+  #awaitedPeers({ age, minTimeout, members }: CounterCore): Address[] {
     if (age >= Math.max(ISOLATION_GRACE_TICKS, ticks(minTimeout))) return [];
     return membersOf(members.membership)
       .voters.map(({ address }) => address)
@@ -231,7 +233,11 @@ export class ClusterNode {
   }
 
   get report(): ConfigReport {
-    return reportOf(this.#membership, this.#core, this.reachability, this.links);
+    const report = reportOf(this.#membership, this.#core, this.reachability, this.links);
+    const nodes = report.nodes.map((node) =>
+      node.reachableSince === undefined ? node : { ...node, ...this.#redisAddresses.get(node.id) },
+    );
+    return { ...report, nodes };
   }
 
   reportOverload(): OverloadScope {
@@ -381,7 +387,7 @@ export class ClusterNode {
     this.#endTrace = () => tracer?.end();
     const throttledLog = throttled(this.#options.log, { by: ['counter'] });
     this.#connectedBy = null;
-    this.#core = new Core({
+    this.#core = new CounterCore({
       membership,
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(this.links) ?? this.links,
@@ -405,10 +411,14 @@ export class ClusterNode {
       isDiskFull: this.#options.isDiskFull,
       entered: (changed) => this.#entered(changed, false),
       left: () => this.#left(),
-      droppedPeriods: (counter, periods) =>
-        throttledLog('warn', 'closed periods dropped', { counter, periods, advice: TOO_MANY_PERIODS }),
-      sharedLine: (counter, plan) =>
-        throttledLog('warn', 'too many lines', { counter, plan, advice: TOO_MANY_LINES }),
+      report: (counter, event) =>
+        event.type === 'shared line'
+          ? throttledLog('warn', 'too many lines', { counter, plan: event.plan, advice: TOO_MANY_LINES })
+          : throttledLog('warn', 'closed periods dropped', {
+              counter,
+              periods: event.periods,
+              advice: TOO_MANY_PERIODS,
+            }),
       failed: (error) => {
         tracing?.failed(error);
         this.#fail(error);
@@ -450,7 +460,7 @@ export class ClusterNode {
     const linkSettings = this.#settingsOf(membership);
     this.links.configure(linkSettings);
     this.clock.peersChanged();
-    this.reachability.servesRedis(membership.self, linkSettings.redis);
+    this.#redisAddresses.set(membership.self, redisAddressIn(linkSettings.attributes));
     if (!isNewEpoch) return;
     this.links.invite();
     const nodes = voters.map(({ address }) => address).join(' ');
@@ -461,7 +471,8 @@ export class ClusterNode {
   #settingsOf(membership: Membership): LinkSettings {
     const isVoter = (peer: Address) =>
       membersOf(this.#membership ?? membership).voters.some(({ address }) => address === peer);
-    return { ...linkSettingsOf(membership, this.#instance, this.#options.settings), isVoter };
+    const attributes = advertisedRedis(membership.address, this.#options.settings.redis);
+    return { ...linkSettingsOf(membership, this.#instance), attributes, isVoter };
   }
 
   /** Verifies that the sender of a handshake is really at its new address, and if so, records the move. */

@@ -1,4 +1,5 @@
 /** The operator's side of a handover: addresses instead of IDs, and a bound on the wait. See sync/placement.ts. */
+
 import { setTimeout as pause } from 'node:timers/promises';
 import { HANDOVER_TIMEOUT_TICKS, TICK_MS } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';
@@ -6,7 +7,7 @@ import type { Address } from '../../consensus/cluster/configuration.ts';
 import { membersOf } from '../../consensus/cluster/membership.ts';
 import type { MoveResult } from '../../consensus/sync/placement.ts';
 import type { ConfigFailure } from '../../service/api/service.ts';
-import type { Core } from '../../service/counter-core.ts';
+import type { CounterCore } from '../../service/counter-core.ts';
 
 /** A core that has failed or been replaced gets no more ticks, and would never call back. */
 function within<T>(fallback: T, begin: (done: (result: T) => void) => void): Promise<T> {
@@ -25,12 +26,12 @@ export function leaderLog(log: Log): (leader: Address | null) => void {
 }
 
 /** Resolves once another node leads, or none can take over. */
-export function handOver(core: Core): Promise<void> {
+export function handOver(core: CounterCore): Promise<void> {
   return within<void>(undefined, (done) => core.retire(done));
 }
 
 /** See `NodeService.moveLeader`. */
-export async function moveLeader(core: Core, address: Address | null): Promise<ConfigFailure | null> {
+export async function moveLeader(core: CounterCore, address: Address | null): Promise<ConfigFailure | null> {
   const { voters } = membersOf(core.members.membership);
   // A member may have moved to the address of a dead one.
   const listed = voters.filter((voter) => voter.address === address);

@@ -14,7 +14,7 @@ import { connectionsFor, MEMORY, warnOfMemory } from '../../base/runtime/memory.
 import { maxDescriptors, warnOfAddressSpace } from '../../base/runtime/ulimit.ts';
 import { type CredentialPeers, CredentialReloader } from '../../base/security/credential-reload.ts';
 import type { Security } from '../../base/security/security.ts';
-import { hostAndPort, nodeEndpoint } from '../../consensus/cluster/addresses.ts';
+import { hostAndPort, type ListenAddress, nodeEndpoint } from '../../consensus/cluster/addresses.ts';
 import { archiveDirectory, freeBytes, usedBytes } from '../../consensus/store/directory.ts';
 import { StoreInUseError } from '../../consensus/store/errors.ts';
 import { JOURNAL_BYTES } from '../../consensus/store/journal.ts';
@@ -22,19 +22,21 @@ import { openLmdbStore, type ScrubbedStore } from '../../consensus/store/lmdb-st
 import { SCRUB_INTERVAL_MS } from '../../consensus/store/scrubber.ts';
 import type { NodeStore } from '../../consensus/store/store.ts';
 import { Links } from '../../consensus/transport/links.ts';
-import type { Gauges } from '../../consensus/transport/mesh.ts';
+import type { Gauges, MeshOptions } from '../../consensus/transport/mesh.ts';
 import { createPeerClient } from '../../consensus/transport/peer-client.ts';
 import { ID_PATH } from '../../consensus/transport/peer-routes.ts';
+import { COUNTER_MACHINE } from '../../counter/machine.ts';
 import type { GrpcServer } from '../../protocols/grpc/server.ts';
 import { createHandler } from '../../protocols/http/app.ts';
 import { HttpServer } from '../../protocols/http/server.ts';
 import { ScriptCache } from '../../protocols/resp/scripts/cache.ts';
+import { decodeScriptMessage, encodeScriptMessage } from '../../protocols/resp/scripts/peer-messages.ts';
 import { createRespServer, type RespServer } from '../../protocols/resp/server.ts';
 import type { NodeService } from '../../service/api/service.ts';
 import { type Access, NO_TOKENS } from '../../service/auth/access.ts';
 import { Authenticator } from '../../service/auth/authenticator.ts';
 import { TokenReloader } from '../../service/auth/tokens.ts';
-import { checkPeerAuthentication, type ListenAddress, type Settings } from '../../service/settings.ts';
+import { checkPeerAuthentication, type Settings } from '../../service/settings.ts';
 import { Metrics, metered } from '../../service/statistics/metrics.ts';
 import { thresholdReporter } from '../../service/statistics/policy-metrics.ts';
 import { TraceFile } from '../../service/trace/file.ts';
@@ -114,7 +116,7 @@ export async function startNode(
   const boot = randomUUID();
   const scripts = createScriptCache(() => service.node.links, metrics);
   const parts = { security, scripts, throttledLog: throttled(log), gate: new Gate() };
-  const linkOptions = { ...parts, log, clock: trace ?? undefined, random: Math.random, nonce: boot };
+  const linkOptions = { ...linkOptionsOf(parts), log, clock: trace ?? undefined, nonce: boot };
   const service: Service = createService({
     settings: bound,
     store,
@@ -226,10 +228,23 @@ function createScriptCache(links: () => Links, metrics: Metrics): ScriptCache {
       alive: () => links().alive(),
       isSlow: (peer) => links().mesh.isSlow(peer),
       farthest: () => links().mesh.farthest,
-      send: (to, message) => links().sendScript(to, message),
+      send: (to, message) => links().sendApplicationMessage(to, encodeScriptMessage(message)),
     },
     metrics.scripts,
   );
+}
+
+/** The links carry the counter's commands, and the messages between the script caches. */
+function linkOptionsOf({
+  security,
+  scripts,
+  throttledLog,
+}: Pick<ServerParts, 'security' | 'scripts' | 'throttledLog'>) {
+  const application: MeshOptions['application'] = {
+    linkUp: (peer) => scripts.linkUp(peer),
+    receive: (from, message) => scripts.receive(from, decodeScriptMessage(message)),
+  };
+  return { machine: COUNTER_MACHINE, application, security, throttledLog, random: Math.random };
 }
 
 function loadCredentials(settings: Settings, log: Log): Promise<CredentialReloader> {
@@ -487,6 +502,7 @@ async function openStore(directory: string, settings: Settings, log: Log, metric
   for (let attempt = 1; ; attempt += 1) {
     try {
       const store = await openLmdbStore({
+        machine: COUNTER_MACHINE,
         endPhase: phases.end,
         damaged: damaged.resolve,
         directory,

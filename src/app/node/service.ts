@@ -6,13 +6,15 @@ import type { Log } from '../../base/observe/log.ts';
 import type { ClusterTime } from '../../consensus/cluster/clocks.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
 import { foundersOf, membersOf } from '../../consensus/cluster/membership.ts';
-import type { CoreReply } from '../../consensus/engine/requests.ts';
 import { stalenessOf } from '../../consensus/membership/report.ts';
+import type { ConfigRequest, ConfigResult, Readiness } from '../../consensus/membership/results.ts';
+import { RESTORING, storeFailed } from '../../consensus/membership/results.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
 import type { ClusterVersion } from '../../consensus/register/version.ts';
 import type { NodeStore, Snapshot } from '../../consensus/store/store.ts';
 import type { SnapshotReply } from '../../consensus/sync/snapshots.ts';
 import { type Assignment, NO_ASSIGNMENT, type Policy } from '../../counter/limits/policy.ts';
+import { stateIn } from '../../counter/machine.ts';
 import { type BatchedOperation, type Operation, rightFor } from '../../counter/operation.ts';
 import type { Policies } from '../../counter/policy/policies.ts';
 import { hasTtl, valueIn, visibleState } from '../../counter/state/state.ts';
@@ -40,34 +42,31 @@ import {
   isolated,
   NO_TIME,
   needsEveryNode,
-  RESTORING,
   type Reasons,
   resultOf,
-  storeFailed,
   unavailable,
 } from '../../service/api/reasons.ts';
+import type { CounterCoreReply } from '../../service/api/replies.ts';
 import type {
   ClockStatus,
   ConfigFailure,
   ConfigReport,
-  ConfigRequest,
-  ConfigResult,
   Isolation,
   Listing,
   NodeService,
   NodeStats,
   OverloadScope,
-  Readiness,
   Watcher,
 } from '../../service/api/service.ts';
 import { Shadow } from '../../service/api/shadow.ts';
 import { Turnstile } from '../../service/api/turnstile.ts';
 import { backupOf, statesUnder } from '../../service/backup/export.ts';
-import type { Core } from '../../service/counter-core.ts';
+import type { CounterCore } from '../../service/counter-core.ts';
 import type { Settings } from '../../service/settings.ts';
 import { PolicyMetrics } from '../../service/statistics/policy-metrics.ts';
 import { ClusterNode, type ClusterNodeOptions, ISOLATION_GRACE_TICKS } from './cluster-node.ts';
 import { HealthLog } from './health.ts';
+import { comparePolicies } from './joining-policies.ts';
 import { handOver, leaderLog, moveLeader } from './leadership.ts';
 import { Watches } from './watches.ts';
 
@@ -101,6 +100,7 @@ export interface ServedNode
       ClusterNode,
       'failure' | 'readiness' | 'report' | 'admissionWarnings' | 'isConnecting' | 'reportOverload'
     > {
+  readonly links: Pick<ClusterNode['links'], 'requestPeer'>;
   readonly clock: ClusterTime & ClockStatus;
   readonly bootstrap: Pick<ClusterNode['bootstrap'], 'configure' | 'inactiveReason'>;
   readonly admission: {
@@ -177,7 +177,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   /** The core, unless clients must not use it. To them, a node that awaits a restore is like an unconfigured one. */
-  get #servingCore(): Core | null {
+  get #servingCore(): CounterCore | null {
     return this.#isRestoring ? null : this.node.core;
   }
 
@@ -287,13 +287,13 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return scanned(() => {
       const registers = core.counters.page(after, limit, prefix);
       const { now, isSet } = this.node.clock;
-      if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
+      if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(stateIn(register.chosen))))
         return unavailable(NO_TIME);
       const values: [string, Value][] = [];
       const assignments = new Map<string, Assignment>();
       for (const { counter, register } of registers) {
         if (register.chosen === null || isShadowName(counter)) continue;
-        const { state } = register.chosen;
+        const state = stateIn(register.chosen);
         const value = visibleValue(valueIn(visibleState(state, core.closed)), now);
         if (value.exists) values.push([counter, value]);
         if (state.assignment || keepsHistory(value))
@@ -325,7 +325,11 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     else this.#awaitSnapshot(core, open, done, false);
   }
 
-  #report(core: Core, { prefix, all, time }: ReportRequest, done: (result: Result<'report'>) => void): void {
+  #report(
+    core: CounterCore,
+    { prefix, all, time }: ReportRequest,
+    done: (result: Result<'report'>) => void,
+  ): void {
     const era = core.closeTime(time);
     const open = () =>
       this.#open((snapshot) => ({ type: 'report', era, counters: statesUnder(snapshot, prefix) }) as const);
@@ -339,7 +343,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   #awaitSnapshot<T extends Export | OpenReport>(
-    core: Core,
+    core: CounterCore,
     open: () => T | Unavailable,
     done: (result: T | Unavailable) => void,
     all: boolean,
@@ -376,7 +380,11 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const isBilling = policies?.all.some(
       ({ billingUnit, mode }) => billingUnit !== null && mode !== 'shadow',
     );
-    return this.node.bootstrap.configure({ ...request, policies: isBilling ? policies?.digest : undefined });
+    const { bootstrap, links } = this.node;
+    if (policies === null || !isBilling) return bootstrap.configure(request);
+    const checkJoining = (address: Address) =>
+      comparePolicies(links, address, policies.digest, request.authorization);
+    return bootstrap.configure({ ...request, checkJoining });
   }
 
   configuration(): ConfigReport {
@@ -549,27 +557,30 @@ function isPartOfImport(request: CounterRequest | BackupRequest): boolean {
 
 /** Passes a request to the core, and translates the reply into a result for the client. */
 export function submit(
-  core: Core,
+  core: CounterCore,
   request: CounterRequest,
   reasons: Reasons,
   done: (result: CounterResult) => void,
 ): void {
   const { prefetcher } = core;
   if (prefetcher.isActive)
-    prefetcher.request(request.counter, request.type === 'operations' ? request.operations : [], (isReady) =>
-      isReady ? dispatch(core, request, reasons, done) : done(resultOf({ type: 'overloaded' }, reasons)),
+    prefetcher.request(
+      request.counter,
+      request.type === 'operations' ? request.operations.flatMap(({ key }) => key?.id ?? []) : [],
+      (isReady) =>
+        isReady ? dispatch(core, request, reasons, done) : done(resultOf({ type: 'overloaded' }, reasons)),
     );
   else dispatch(core, request, reasons, done);
 }
 
 function dispatch(
-  core: Core,
+  core: CounterCore,
   request: CounterRequest,
   reasons: Reasons,
   done: (result: CounterResult) => void,
 ): void {
   const { counter } = request;
-  const respond = (reply: CoreReply) => done(resultOf(reply, reasons));
+  const respond = (reply: CounterCoreReply) => done(resultOf(reply, reasons));
   switch (request.type) {
     case 'sum':
       core.increment(counter, request.amount, respond);
@@ -608,7 +619,10 @@ function dispatch(
 }
 
 /** Whether a request that needs every node has failed although this node isn't isolated. */
-function lacksMinority(core: Core, reply: CoreReply): reply is CoreReply & { readonly type: 'no majority' } {
+function lacksMinority(
+  core: CounterCore,
+  reply: CounterCoreReply,
+): reply is CounterCoreReply & { readonly type: 'no majority' } {
   return reply.type === 'no majority' && reply.unresponsive.length > 0 && core.hasMajority;
 }
 

@@ -113,3 +113,10 @@ function namesOneHost(host: string): boolean {
   const range = ipaddr.parse(host).range();
   return range !== 'unspecified' && range !== 'multicast' && range !== 'broadcast';
 }
+
+export interface ListenAddress {
+  /** `::` means all IPv4 and IPv6 addresses, and `0.0.0.0` means all IPv4 addresses. */
+  readonly host: string;
+  /** With 0, the operating system chooses a free port. */
+  readonly port: number;
+}

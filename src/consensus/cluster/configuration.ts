@@ -1,6 +1,6 @@
 /** The numbered configurations of a cluster (docs/internals/protocol.md, "Membership changes"). */
 import { interned, type NodeId } from '../paxos/ballot.ts';
-import type { Machine } from '../paxos/environment.ts';
+import type { RegisterMachine } from '../paxos/environment.ts';
 
 /** A node's network address, as listed in POST /config: `10.0.0.1` or `10.0.0.1:7778`. */
 export type Address = string;
@@ -159,7 +159,7 @@ export interface Proposal {
 }
 
 /** The first proposal wins. A proposer that finds an existing vote proposes that configuration instead of its own. */
-export const configurationMachine: Machine<ConfigurationTypes> = {
+export const configurationMachine: RegisterMachine<ConfigurationTypes> = {
   zero: null,
   vote: (ballot, slot, state) => ({ ballot, slot, state }),
   rebased: (state) => state,

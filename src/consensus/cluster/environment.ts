@@ -10,7 +10,6 @@ import {
   TICK_MS,
   ticks,
 } from '../../base/limits.ts';
-import type { BatchNumber } from '../../counter/state/state.ts';
 import type { NodeId, VoteId } from '../paxos/ballot.ts';
 import type { Observation } from '../paxos/effects.ts';
 import { majority, majorityAlive, type Random } from '../paxos/environment.ts';
@@ -27,6 +26,7 @@ import {
 } from '../register/acks.ts';
 import { type ClosedTime, type ClosedTimes, currentOf } from '../register/closed-time.ts';
 import { assertOwnBatch, type Minority, type OriginEnvironment } from '../register/delivery.ts';
+import type { BatchNumber } from '../register/state.ts';
 import type { ClusterVersion } from '../register/version.ts';
 import type { ClusterTime } from './clocks.ts';
 import type { View } from './configuration.ts';
@@ -45,7 +45,7 @@ const ADAPTIVE_TIMEOUT_FACTOR = 6;
 /** When an accept also goes to nodes outside the quorum: the minimum, and a multiple of the average batch latency. */
 export const MIN_HEDGE_TICKS = ticks(20);
 const HEDGE_FACTOR = 3;
-/** A vote stays reserved for a script's retry for as long as the hedge delay, but at least this long. */
+/** A vote stays reserved for the retry of a conflicting command for as long as the hedge delay, but at least this long. */
 export const MIN_RESERVATION_TICKS = ticks(100);
 /** How long proposers avoid a node whose vote was late, because it may be hung. */
 export const SLOW_VOTER_COOLDOWN_TICKS = ticks(10_000);

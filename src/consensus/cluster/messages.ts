@@ -1,19 +1,19 @@
 /** The messages that nodes exchange over their links. src/consensus/codec defines the wire format. */
 
-import type { CounterState, CounterTypes } from '../../counter/state/state.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
 import type { Message, RoundId } from '../paxos/message.ts';
 import type { Acks } from '../register/acks.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
+import type { State, Types } from '../register/state.ts';
 import type { Address, Configuration, ConfigurationTypes } from './configuration.ts';
 import type { GossipState } from './membership.ts';
 import type { LinkState } from './topology.ts';
 
-export type CounterMessage = Message<CounterTypes>;
+export type CounterMessage = Message<Types>;
 
 export type NextConfigurationMessage = Message<ConfigurationTypes>;
 
-export interface NamedVote<V extends VoteId = Vote<CounterState>> {
+export interface NamedVote<V extends VoteId = Vote<State>> {
   readonly counter: string;
   readonly vote: V;
 }
@@ -157,25 +157,15 @@ export type MemberMessage =
       readonly message: NextConfigurationMessage;
     };
 
-/**
- * The messages between script caches, which bypass the core. `source` has one character per byte. Unless `request` is 0,
- * the receiver sends a `scriptReply` with that number.
- */
-export type ScriptMessage = {
-  readonly request: number;
-} /** `token` names the token that is charged for the script. `isReferenced` is false if it has only been sent with EVAL. */ & (
-  | {
-      readonly type: 'storeScript';
-      readonly source: string;
-      readonly token: string;
-      readonly isReferenced: boolean;
-    }
-  /** `sha` is 40 lowercase hex digits. */
-  | { readonly type: 'fetchScript'; readonly sha: string }
-  | { readonly type: 'flushScripts' }
-  /** `source` is set only in reply to `fetchScript`, if the sender has that script. */
-  | { readonly type: 'scriptReply'; readonly source: string | null }
-);
+/** How many kinds of application messages the wire format has codes for. */
+export const APPLICATION_KINDS = 4;
+
+/** Bytes that the application sends to a peer over the links. They bypass the core, and may be lost. */
+export interface ApplicationMessage {
+  /** From 0 to APPLICATION_KINDS - 1. */
+  readonly kind: number;
+  readonly payload: Buffer;
+}
 
 export const NO_PAYLOAD: Buffer = Buffer.alloc(0);
 

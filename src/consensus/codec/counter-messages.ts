@@ -1,21 +1,19 @@
 /** The wire format of the messages about one counter. */
+
 import type { CounterMessage } from '../cluster/messages.ts';
 import type { VoteId } from '../paxos/ballot.ts';
+import { decodeNumber, encodeNumber } from '../register/state.ts';
 import {
   type Codec,
   type Codecs,
   decodeBallot,
   decodeChosen,
-  decodeCommand,
   decodeCommitPoint,
-  decodeNumber,
   decodeOptionalBallot,
   decodeVote,
   decodeVoteId,
   encodeBallot,
   encodeChosen,
-  encodeCommand,
-  encodeNumber,
   encodeOptionalBallot,
   encodeOptionalId,
   encodeVote,
@@ -75,12 +73,12 @@ export const counterCodecs: Codecs<CounterMessage> = {
   submit: {
     encode(to, { leader, command }, nodes) {
       encodeOptionalBallot(to, leader, nodes);
-      encodeCommand(to, command, nodes);
+      nodes.machine.encodeCommand(to, command, nodes);
     },
     decode: (from, nodes) => ({
       type: 'submit',
       leader: decodeOptionalBallot(from, nodes, 'leader'),
-      command: decodeCommand(from, nodes),
+      command: nodes.machine.decodeCommand(from, nodes),
     }),
   },
   piggybackedRead: {

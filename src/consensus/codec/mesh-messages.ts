@@ -1,9 +1,11 @@
 /** The wire format of the messages that measure links, relay around them and query peers. */
+
 import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
 import { MAX_NODES } from '../../base/limits.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { LinkQuery, Probe, Segment } from '../cluster/messages.ts';
 import type { LinkState } from '../cluster/topology.ts';
+import type { NodeCodec } from '../register/node-id.ts';
 import type { Codec } from './protocol.ts';
 
 /** A host name and a port. */
@@ -36,7 +38,7 @@ class ProbeBaseline {
  * by its position in the previous state, or by the position after the last and an address. In the place of an optional
  * number, 0 is null and n + 1 is n. Each link has its own, which must see exactly the probes on that link, in order.
  */
-export class ProbeCodec implements Codec<Omit<Probe, 'payload'>> {
+export class ProbeCodec implements Codec<Omit<Probe, 'payload'>, NodeCodec> {
   readonly #sent = new ProbeBaseline();
   readonly #received = new ProbeBaseline();
 
@@ -106,7 +108,7 @@ function unzigzag(value: number): number {
   return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
 }
 
-export const segmentCodec: Codec<Omit<Segment, 'payload'>> = {
+export const segmentCodec: Codec<Omit<Segment, 'payload'>, NodeCodec> = {
   encode(to, { isForwarded, peer, tunnel, sequence }) {
     to.natural(Number(isForwarded));
     to.text(peer);
@@ -122,7 +124,7 @@ export const segmentCodec: Codec<Omit<Segment, 'payload'>> = {
   }),
 };
 
-export const queryCodec: Codec<Omit<LinkQuery, 'payload'>> = {
+export const queryCodec: Codec<Omit<LinkQuery, 'payload'>, NodeCodec> = {
   encode(to, { isReply, number }) {
     to.natural(Number(isReply));
     to.natural(number);

@@ -2,32 +2,22 @@
  * The wire format of all messages between nodes. A frame's payload is an optional preamble, then a sequence of messages,
  * each preceded by its code.
  */
+
 import { ByteReader, ByteWriter, MalformedError } from '../../base/bytes.ts';
 import { FRAME_TARGET_BYTES, MAX_TIME_MS } from '../../base/limits.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
-import type {
-  CounterMessage,
-  MemberMessage,
-  MeshMessage,
-  PeerMessage,
-  ScriptMessage,
-} from '../cluster/messages.ts';
+import type { CounterMessage, MemberMessage, MeshMessage, PeerMessage } from '../cluster/messages.ts';
+import { APPLICATION_KINDS, type ApplicationMessage } from '../cluster/messages.ts';
 import type { Acks } from '../register/acks.ts';
+import type { StateMachine } from '../register/machine.ts';
+import type { NodeCodec } from '../register/node-id.ts';
 import { memberMessageSchema, parseJson } from './configuration.ts';
 import { counterCodecs } from './counter-messages.ts';
 import { fillHeader, HEADER_BYTES } from './frame.ts';
 import { type ProbeCodec, queryCodec, segmentCodec } from './mesh-messages.ts';
 import { byName } from './node-table.ts';
 import { pageCodecs } from './page-messages.ts';
-import {
-  type Codec,
-  type Codecs,
-  decodeAcks,
-  decodeCounter,
-  encodeAcks,
-  type NodeCodec,
-} from './protocol.ts';
-import { scriptCodecs } from './script-messages.ts';
+import { type Codec, type Codecs, decodeAcks, decodeCounter, encodeAcks, type Formats } from './protocol.ts';
 import { termCodecs } from './term-messages.ts';
 
 type NodeMessage = Exclude<PeerMessage, { readonly type: 'counter' }>;
@@ -39,7 +29,8 @@ type LinkMessageType =
   | 'clockProbe'
   | 'clockReading'
   | 'overloadNotice'
-  | (ScriptMessage | MeshMessage)['type'];
+  | 'application'
+  | MeshMessage['type'];
 
 /** Every message code. Changing the meaning of one needs a new protocol version. */
 const CODES = {
@@ -83,13 +74,11 @@ const CODES = {
   durable: 44,
   catchUpEntries: 45,
   entriesPage: 46,
-  storeScript: 47,
-  fetchScript: 48,
-  flushScripts: 49,
-  scriptReply: 50,
   overloadNotice: 54,
 
   // Each takes a whole frame, whose rest is its payload.
+  // An application message has this code plus its kind.
+  application: 47,
   linkProbe: 51,
   segment: 52,
   query: 53,
@@ -120,7 +109,6 @@ function byCode<M>(codecs: Readonly<Record<string, Codec<M>>>): (Codec<M> | unde
 
 const counterCodecsByCode = byCode<CounterMessage>(counterCodecs);
 const nodeCodecsByCode = byCode<NodeMessage>(nodeCodecs);
-const scriptCodecsByCode = byCode<ScriptMessage>(scriptCodecs);
 
 const writer = new ByteWriter();
 
@@ -138,7 +126,7 @@ export interface Preamble {
  */
 export function encodeFrame(
   messages: readonly PeerMessage[],
-  nodes: NodeCodec,
+  nodes: Formats,
   preamble: Preamble = {},
 ): { readonly frame: Buffer; readonly count: number } {
   const to = beginFrame(preamble, nodes);
@@ -153,9 +141,9 @@ export function encodeFrame(
  * a number. The message gets its own buffer, since a slice of Node's shared pool would keep the whole pool in memory
  * while the message is queued.
  */
-export function encodeOne(message: PeerMessage): Buffer {
+export function encodeOne(message: PeerMessage, machine: StateMachine): Buffer {
   const to = writer.begin();
-  encodeMessage(to, message, byName);
+  encodeMessage(to, message, { ...byName, machine });
   const own = Buffer.alloc(to.length);
   own.set(to.written);
   return own;
@@ -206,18 +194,17 @@ function decodeClockMessage(code: number, from: ByteReader): ClockMessage {
   };
 }
 
-/** Says that the sender has just shed a gateway's check. */
+/** See `Mesh.announceOverload`. */
 export function overloadFrame(): Buffer {
   const to = writer.begin(HEADER_BYTES);
   to.natural(CODES.overloadNotice);
   return fillHeader(to.copied());
 }
 
-export function scriptFrame(message: ScriptMessage): Buffer {
+export function applicationFrame({ kind, payload }: ApplicationMessage): Buffer {
   const to = writer.begin(HEADER_BYTES);
-  to.natural(CODES[message.type]);
-  (scriptCodecs[message.type] as Codec<ScriptMessage>).encode(to, message, byName);
-  return fillHeader(to.copied());
+  to.natural(CODES.application + kind);
+  return fillHeader(Buffer.concat([to.written, payload]));
 }
 
 export function meshFrame(message: MeshMessage, probeCodec: ProbeCodec): Buffer {
@@ -246,11 +233,12 @@ export interface FrameListener {
   readonly acks: (acks: Acks) => void;
   readonly time: (message: ClockMessage) => void;
   readonly overload?: (() => void) | undefined;
-  readonly script?: ((message: ScriptMessage) => void) | undefined;
+  /** The payload shares memory with the frame. This may throw a MalformedError. */
+  readonly application?: ((message: ApplicationMessage) => void) | undefined;
 }
 
 /** Decodes a frame's payload. The messages keep no reference to it. Throws a MalformedError. */
-export function decodeFrame(payload: Buffer, nodes: NodeCodec, listener: FrameListener): PeerMessage[] {
+export function decodeFrame(payload: Buffer, nodes: Formats, listener: FrameListener): PeerMessage[] {
   const from = new ByteReader(payload);
   const messages: PeerMessage[] = [];
   if (payload[0] === CODES.traceClock) {
@@ -263,20 +251,19 @@ export function decodeFrame(payload: Buffer, nodes: NodeCodec, listener: FrameLi
   }
   while (!from.isAtEnd) {
     const code = from.natural('message code');
-    const scriptCodec = scriptCodecsByCode[code];
+    const kind = code - CODES.application;
     if (code === CODES.clockProbe || code === CODES.clockReading)
       listener.time(decodeClockMessage(code, from));
     else if (code === CODES.overloadNotice) listener.overload?.();
-    else if (scriptCodec === undefined) messages.push(decodeMessage(code, from, nodes));
-    else {
-      const message = scriptCodec.decode(from, nodes);
-      listener.script?.(message);
-    }
+    else if (kind >= 0 && kind < APPLICATION_KINDS) {
+      listener.application?.({ kind, payload: payload.subarray(from.position) });
+      break;
+    } else messages.push(decodeMessage(code, from, nodes));
   }
   return messages;
 }
 
-function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: NodeCodec): void {
+function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: Formats): void {
   if (message.type !== 'counter') {
     to.natural(CODES[message.type]);
     (nodeCodecs[message.type] as Codec<NodeMessage>).encode(to, message, nodes);
@@ -288,7 +275,7 @@ function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: NodeCodec): 
   (counterCodecsByCode[code] as Codec<CounterMessage>).encode(to, message.message, nodes);
 }
 
-function decodeMessage(code: number, from: ByteReader, nodes: NodeCodec): PeerMessage {
+function decodeMessage(code: number, from: ByteReader, nodes: Formats): PeerMessage {
   const counterCodec = counterCodecsByCode[code];
   if (counterCodec !== undefined)
     return { type: 'counter', counter: decodeCounter(from), message: counterCodec.decode(from, nodes) };

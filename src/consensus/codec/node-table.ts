@@ -6,8 +6,10 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
 import { NODE_TABLE_SIZE } from '../../base/limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+import type { StateMachine } from '../register/machine.ts';
+import type { NodeCodec } from '../register/node-id.ts';
 import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from '../register/node-id.ts';
-import type { NodeCodec } from './protocol.ts';
+import type { Formats } from './protocol.ts';
 
 /**
  * A node is written as TEXT or UUID followed by its ID, as NEW followed by a number and one of those two forms, or as
@@ -31,9 +33,14 @@ function decodeId(from: ByteReader, tag: number, what: string): NodeId {
 }
 
 /** The node IDs of one link, in both directions. A known node usually takes one byte. */
-export class NodeTable implements NodeCodec {
+export class NodeTable implements Formats {
+  readonly machine: StateMachine;
   readonly #sent = new Map<NodeId, number>();
   readonly #received: NodeId[] = [];
+
+  constructor(machine: StateMachine) {
+    this.machine = machine;
+  }
 
   encode(to: ByteWriter, node: NodeId): void {
     const known = this.#sent.get(node);

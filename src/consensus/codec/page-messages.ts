@@ -1,21 +1,21 @@
 /** The wire format of catch-up and of the listing of pending increments, which both cover a range of counter names. */
+
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { MAX_NAME_BYTES } from '../../base/limits.ts';
-import { ID_LENGTH } from '../../counter/entries/entry.ts';
 import type { CatchUpMessage, NamedVote, PageMessage } from '../cluster/messages.ts';
+import { ID_LENGTH } from '../register/recent-entries.ts';
+import { decodeNumber, encodeNumber } from '../register/state.ts';
 import {
   type Codecs,
   decodeCommitPoint,
   decodeCounter,
-  decodeNumber,
   decodeOptionalId,
   decodeRows,
   decodeVote,
-  encodeNumber,
   encodeOptionalId,
   encodeRows,
   encodeVote,
-  type NodeCodec,
+  type Formats,
 } from './protocol.ts';
 
 export const pageCodecs: Codecs<CatchUpMessage | PageMessage> = {
@@ -132,13 +132,13 @@ export function decodePageEnd(from: ByteReader): string | null {
   return from.optional('page end', () => decodeCounter(from));
 }
 
-export function encodeVotes(to: ByteWriter, votes: readonly NamedVote[], nodes: NodeCodec): void {
+export function encodeVotes(to: ByteWriter, votes: readonly NamedVote[], nodes: Formats): void {
   to.list(votes, ({ counter, vote }) => {
     to.text(counter);
     encodeVote(to, vote, nodes);
   });
 }
 
-export function decodeVotes(from: ByteReader, nodes: NodeCodec): NamedVote[] {
+export function decodeVotes(from: ByteReader, nodes: Formats): NamedVote[] {
   return from.list('votes', () => ({ counter: decodeCounter(from), vote: decodeVote(from, nodes) }));
 }

@@ -1,25 +1,7 @@
 /** Encodes ballots, votes, batches and ack numbers, for both records and messages. Decoders throw a MalformedError. */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
-import {
-  KEYS_PER_BATCH,
-  MAX_ASSIGNMENT_BYTES,
-  MAX_ENTRY_BYTES,
-  MAX_NAME_BYTES,
-  MAX_RETENTION_MS,
-  MAX_TIME_MS,
-  OPERATIONS_PER_BATCH,
-} from '../../base/limits.ts';
-import { DIGEST_LENGTH } from '../../counter/entries/digest.ts';
-import { ID_LENGTH, type Key } from '../../counter/entries/entry.ts';
-import {
-  decodeOperation,
-  encodeOperation,
-  isEntryOperation,
-  type KeyedOperation,
-  type Operation,
-} from '../../counter/operation.ts';
-import type { BatchNumber, Command, CounterState, OperationBatch } from '../../counter/state/state.ts';
+import { MAX_ENTRY_BYTES, MAX_NAME_BYTES } from '../../base/limits.ts';
 import {
   type Ballot,
   compareVotes,
@@ -30,18 +12,28 @@ import {
   type VoteId,
 } from '../paxos/ballot.ts';
 import type { Acks } from '../register/acks.ts';
-import { type EntryRow, skipEntryId } from '../register/recent-entries.ts';
+import type { StateMachine } from '../register/machine.ts';
+import type { NodeCodec } from '../register/node-id.ts';
+import type { EntryRow } from '../register/recent-entries.ts';
+import { decodeEntryId } from '../register/recent-entries.ts';
+import type { State } from '../register/state.ts';
+import { decodeNumber, encodeNumber } from '../register/state.ts';
 import { LATEST_VERSION } from '../register/version.ts';
 import { encodedState, readVote } from '../register/vote.ts';
 
-export interface Codec<M> {
-  encode(to: ByteWriter, message: M, nodes: NodeCodec): void;
-  decode(from: ByteReader, nodes: NodeCodec): M;
+/** How a link or a store encodes node IDs, states and commands. */
+export interface Formats extends NodeCodec {
+  readonly machine: StateMachine;
+}
+
+export interface Codec<M, N = Formats> {
+  encode(to: ByteWriter, message: M, nodes: N): void;
+  decode(from: ByteReader, nodes: N): M;
 }
 
 /** One codec per message type, so that the compiler reports a missing one. */
-export type Codecs<M extends { readonly type: string }> = {
-  readonly [T in M['type']]: Codec<Extract<M, { readonly type: T }>>;
+export type Codecs<M extends { readonly type: string }, N = Formats> = {
+  readonly [T in M['type']]: Codec<Extract<M, { readonly type: T }>, N>;
 };
 
 /** Decodes a counter name. It must not be empty, because the store has no empty keys. */
@@ -113,22 +105,22 @@ export function decodeCommitPoint(from: ByteReader, nodes: NodeCodec): VoteId | 
   }));
 }
 
-export function encodeVote(to: ByteWriter, vote: Vote<CounterState>, nodes: NodeCodec): void {
+export function encodeVote(to: ByteWriter, vote: Vote<State>, nodes: Formats): void {
   encodeVoteId(to, vote, nodes);
-  to.characters(encodedState(vote));
+  to.characters(encodedState(nodes.machine, vote));
 }
 
 /** Validates the state, but decodes it only when it is first used. */
-export function decodeVote(from: ByteReader, nodes: NodeCodec): Vote<CounterState> {
-  return readVote(from, decodeBallot(from, nodes), from.natural('vote slot'));
+export function decodeVote(from: ByteReader, nodes: Formats): Vote<State> {
+  return readVote(nodes.machine, from, decodeBallot(from, nodes), from.natural('vote slot'));
 }
 
 /** Tags an optional field. SAME_AS_VOTE means that it equals the preceding vote, or its ballot, and is not repeated. */
 export const [NONE, SAME_AS_VOTE, OTHER] = [0, 1, 2];
 
-type OptionalVote = Vote<CounterState> | null;
+type OptionalVote = Vote<State> | null;
 
-export function encodeChosen(to: ByteWriter, chosen: OptionalVote, vote: OptionalVote, nodes: NodeCodec) {
+export function encodeChosen(to: ByteWriter, chosen: OptionalVote, vote: OptionalVote, nodes: Formats) {
   if (chosen === null) to.natural(NONE);
   else if (compareVotes(chosen, vote) === 0) to.natural(SAME_AS_VOTE);
   else {
@@ -137,7 +129,7 @@ export function encodeChosen(to: ByteWriter, chosen: OptionalVote, vote: Optiona
   }
 }
 
-export function decodeChosen(from: ByteReader, vote: OptionalVote, nodes: NodeCodec): OptionalVote {
+export function decodeChosen(from: ByteReader, vote: OptionalVote, nodes: Formats): OptionalVote {
   return decodeOrSame(from, 'chosen vote', vote, () => decodeVote(from, nodes));
 }
 
@@ -185,98 +177,6 @@ export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
   return { origins, horizon, floor, closed, version };
 }
 
-/** A command starts with the index of its type. */
-const [SUM, OPERATIONS, WITH_ASSUMPTION, WITHOUT_HISTORY, WITH_HISTORY] = [0, 1, 2, 3, 4];
-
-function formOf({ assumed, assumesHistory }: OperationBatch): number {
-  if (assumed === undefined) return OPERATIONS;
-  return assumesHistory === undefined ? WITH_ASSUMPTION : assumesHistory ? WITH_HISTORY : WITHOUT_HISTORY;
-}
-
-export function encodeCommand(to: ByteWriter, command: Command, nodes: NodeCodec): void {
-  to.natural(command.type === 'sum' ? SUM : formOf(command));
-  nodes.encode(to, command.origin);
-  encodeNumber(to, command.number);
-  if (command.type === 'sum') to.integer(command.amount);
-  else encodeOperations(to, command);
-}
-
-export function decodeCommand(from: ByteReader, nodes: NodeCodec): Command {
-  const form = from.choice(WITH_HISTORY + 1, 'batch type');
-  const origin = nodes.decode(from, 'batch origin');
-  const number = decodeNumber(from);
-  if (form === SUM) return { type: 'sum', origin, number, amount: from.integer('batch amount') };
-  const operations = new Array<Operation>(from.choice(OPERATIONS_PER_BATCH + 1, 'operations in a batch'));
-  for (let at = 0; at < operations.length; at += 1) {
-    const operation = decodeOperation(from);
-    if (isEntryOperation(operation)) throw new MalformedError('operation', 'a key', operation.type);
-    operations[at] = operation;
-  }
-  const keyed = new Array<KeyedOperation>(from.choice(KEYS_PER_BATCH + 1, 'keys in a batch'));
-  for (let at = 0; at < keyed.length; at += 1) keyed[at] = { ...decodeOperation(from), key: decodeKey(from) };
-  const batch: OperationBatch = {
-    type: 'ops',
-    origin,
-    number,
-    operations,
-    keyed,
-    time: keyed.length === 0 ? 0 : from.natural('batch time'),
-  };
-  if (form === OPERATIONS) return batch;
-  Object.assign(batch, { assumed: from.text('assignment', MAX_ASSIGNMENT_BYTES) });
-  const until = from.choice(MAX_TIME_MS, 'end of a plan');
-  if (until > 0) Object.assign(batch, { valid: [from.choice(MAX_TIME_MS, 'start of a plan'), until] });
-  return form === WITH_ASSUMPTION ? batch : Object.assign(batch, { assumesHistory: form === WITH_HISTORY });
-}
-
-function encodeOperations(to: ByteWriter, { operations, keyed, time, assumed, valid }: OperationBatch): void {
-  to.natural(operations.length);
-  for (const operation of operations) encodeOperation(to, operation);
-  to.natural(keyed.length);
-  for (const operation of keyed) {
-    encodeOperation(to, operation);
-    encodeKey(to, operation.key);
-  }
-  if (keyed.length > 0) to.natural(time);
-  if (assumed === undefined) return;
-  to.text(assumed);
-  to.natural(valid?.[1] ?? 0);
-  if (valid !== undefined) to.natural(valid[0]);
-}
-
-const [HAS_SEQUENCE, MUST_EXIST, MUST_BE_RETRY] = [1, 2, 4];
-
-function encodeKey(to: ByteWriter, { id, digest, retention, sequence, mustExist, mustBeRetry }: Key): void {
-  to.characters(id);
-  to.characters(digest);
-  to.natural(retention);
-  to.natural(
-    (sequence === null ? 0 : HAS_SEQUENCE) + (mustExist ? MUST_EXIST : 0) + (mustBeRetry ? MUST_BE_RETRY : 0),
-  );
-  if (sequence === null) return;
-  to.natural(sequence.createdAt);
-  to.natural(sequence.number);
-}
-
-function decodeKey(from: ByteReader): Key {
-  const id = decodeEntryId(from);
-  const digest = from.characters(DIGEST_LENGTH, 'digest');
-  const retention = from.choice(MAX_RETENTION_MS + 1, 'retention');
-  const flags = from.choice(2 * MUST_BE_RETRY, 'flags of a key');
-  const sequence =
-    flags & HAS_SEQUENCE
-      ? { createdAt: from.choice(MAX_TIME_MS, 'creation time'), number: from.natural('sequence number') }
-      : null;
-  let key: Key = { id, digest, retention, sequence };
-  if (flags & MUST_EXIST) key = { ...key, mustExist: true };
-  return flags & MUST_BE_RETRY ? { ...key, mustBeRetry: true } : key;
-}
-
-function decodeEntryId(from: ByteReader): string {
-  skipEntryId(from);
-  return from.last(ID_LENGTH);
-}
-
 export function encodeRows(to: ByteWriter, rows: readonly EntryRow[], nodes: NodeCodec): void {
   to.list(rows, ({ counter, id, stamp, expiresAt, content }) => {
     to.text(counter);
@@ -295,20 +195,4 @@ export function decodeRows(from: ByteReader, nodes: NodeCodec): EntryRow[] {
     expiresAt: from.natural('entry expiry'),
     content: from.characters(from.choice(MAX_ENTRY_BYTES + 1, 'entry length'), 'entry content'),
   }));
-}
-
-/** How node IDs are encoded. Links and the store each replace them with small numbers. */
-export interface NodeCodec {
-  encode(to: ByteWriter, node: NodeId): void;
-  decode(from: ByteReader, what: string): NodeId;
-}
-
-/** The number of a batch or of a read round. */
-export function encodeNumber(to: ByteWriter, { incarnation, sequence }: BatchNumber): void {
-  to.natural(incarnation);
-  to.natural(sequence);
-}
-
-export function decodeNumber(from: ByteReader): BatchNumber {
-  return { incarnation: from.natural('incarnation'), sequence: from.natural('sequence') };
 }

@@ -1,7 +1,4 @@
 import { DEFAULT_MAX_ENTRIES, ticks } from '../../base/limits.ts';
-import { OWN_READ } from '../../counter/batching/operation-batcher.ts';
-import { counterMachine } from '../../counter/machine.ts';
-import type { CounterState, CounterTypes } from '../../counter/state/state.ts';
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { CounterMessage, PeerMessage, Transport } from '../cluster/messages.ts';
 import {
@@ -13,9 +10,12 @@ import {
   type Vote,
 } from '../paxos/ballot.ts';
 import { Effects, Queue } from '../paxos/effects.ts';
+import type { RegisterMachine } from '../paxos/environment.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import type { CounterEffect, CounterReply } from '../register/counter.ts';
+import { OWN_READ, registerMachine, type StateMachine, type StoredEntries } from '../register/machine.ts';
 import { type EntryRow, rowsAbove } from '../register/recent-entries.ts';
+import type { State, Types } from '../register/state.ts';
 import { entriesOf } from '../register/vote.ts';
 import { type Chosen, EMPTY, type EntryWrite, type Store, StoreReadError } from '../store/store.ts';
 import { EntryRows } from './entry-rows.ts';
@@ -42,7 +42,7 @@ export type Schedule = (run: () => void) => void;
 /** How a node's commit point has moved: over its own slots, by following an advance, or by a catch-up. */
 export type CommitReason = 'leader' | 'advance' | 'catch-up';
 
-/** The hooks through which the engine reports to the trace recorder (src/service/trace). */
+/** The hooks through which the engine reports to a trace recorder. */
 export interface EngineTracer {
   /** A counter has handled an input. None of the resulting effects has been executed yet. */
   stepped(loaded: LoadedCounter): void;
@@ -78,20 +78,20 @@ export interface Protocols {
   /** Whether messages must stay in the inbox for now. */
   isPaused(): boolean;
   /** This node has proposed `vote` in its term ballot, and is sending it to the nodes in `asked`. */
-  proposed(loaded: LoadedCounter, vote: Vote<CounterState>, asked: readonly NodeId[]): void;
+  proposed(loaded: LoadedCounter, vote: Vote<State>, asked: readonly NodeId[]): void;
   /** All counters have ended their turn, and no message has been sent yet. */
   turn(): void;
 }
 
 interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'flushGroup'> {
+  readonly machine: StateMachine;
   readonly environment: NodeEnvironment;
   readonly requests: Requests;
   readonly transport: Transport;
   readonly schedule: Schedule;
   readonly protocols: Protocols;
   readonly tracing?: EngineTracer | undefined;
-  readonly droppedPeriods?: ((counter: string, count: number) => void) | undefined;
-  readonly sharedLine?: ((counter: string, plan: string) => void) | undefined;
+  readonly report?: StoredEntries['report'] | undefined;
   readonly inputsPerTurn?: number;
   readonly maxEntries?: number | undefined;
   readonly maxRecentBytes?: number;
@@ -116,13 +116,16 @@ interface ReceivedFrame {
 export class Engine {
   readonly environment: NodeEnvironment;
   readonly store: Store;
+  readonly machine: StateMachine;
+  /** `machine` as the Paxos roles see it. */
+  readonly registerMachine: RegisterMachine<Types>;
   readonly shared: SharedRegisters;
   readonly counters: LoadedCounters;
   readonly entries: EntryRows;
   readonly groupCommit: GroupCommit;
   readonly tracing: EngineTracer | undefined;
   readonly #options: EngineOptions;
-  readonly #effects = new Effects<CounterTypes, CounterReply>();
+  readonly #effects = new Effects<Types, CounterReply>();
   /** The messages that the current counter has sent to itself. */
   readonly #loopback = new Queue<CounterMessage>();
   readonly #outgoing: Outgoing;
@@ -148,6 +151,7 @@ export class Engine {
     this.#options = options;
     this.environment = environment;
     this.store = store;
+    this.machine = options.machine;
     this.tracing = options.tracing;
     this.#budget = options.inputsPerTurn ?? INPUTS_PER_TURN;
     this.#outgoing = new Outgoing(options.transport);
@@ -162,16 +166,17 @@ export class Engine {
       environment,
       maxEntries: options.maxEntries ?? DEFAULT_MAX_ENTRIES,
       maxRecentBytes: options.maxRecentBytes,
-      droppedPeriods: options.droppedPeriods,
-      sharedLine: options.sharedLine,
+      report: options.report,
       lookedUp: (id, row) => this.tracing?.lookedUp(id, row),
       changed: (write) => {
         this.tracing?.entryChanged(write);
         this.groupCommit.persistEntries();
       },
     });
+    this.registerMachine = registerMachine(options.machine, this.entries);
     this.counters = new LoadedCounters(store, {
-      machine: counterMachine(this.entries),
+      machine: this.registerMachine,
+      createBatcher: options.machine.createBatcher,
       environment,
       shared,
       effects: this.#effects,
@@ -262,7 +267,7 @@ export class Engine {
   }
 
   /** Records that `vote` is chosen for the counter. */
-  learn(loaded: LoadedCounter, vote: Vote<CounterState>): void {
+  learn(loaded: LoadedCounter, vote: Vote<State>): void {
     loaded.counter.learn(vote);
     this.stepped(loaded);
   }
@@ -425,7 +430,7 @@ export class Engine {
     if (this.#failure !== null) return;
     this.tracing?.executed(loaded, effect);
     if (effect.type === 'reply') {
-      if (effect.request === OWN_READ) loaded.counter.readFinished(effect.reply as ReadReply<CounterTypes>);
+      if (effect.request === OWN_READ) loaded.counter.readFinished(effect.reply as ReadReply<Types>);
       else this.#options.requests.resolve(effect.request, effect.reply);
       return;
     }

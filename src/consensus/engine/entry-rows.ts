@@ -1,8 +1,8 @@
-import type { StoredEntries } from '../../counter/entries/keys.ts';
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import type { ClosedTimes } from '../register/closed-time.ts';
+import type { MachineEvent, StoredEntries } from '../register/machine.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
 import { NameMap } from '../store/name-map.ts';
 import { type EntryPage, type EntryWrite, entryKey, type Store } from '../store/store.ts';
@@ -15,8 +15,7 @@ interface EntryRowsOptions {
   /** The number of rows from which this node, as a proposer, rejects new keys. */
   readonly maxEntries: number;
   readonly maxRecentBytes?: number | undefined;
-  readonly droppedPeriods?: ((counter: string, count: number) => void) | undefined;
-  readonly sharedLine?: ((counter: string, plan: string) => void) | undefined;
+  readonly report?: StoredEntries['report'] | undefined;
   /** Called after each change, which the next flush must include. */
   readonly changed: (write: EntryWrite) => void;
   /** Called with the result of each `get`, for tracing. */
@@ -44,12 +43,8 @@ export class EntryRows implements StoredEntries {
     this.highestStamp = options.store.highestStamp();
   }
 
-  sharedLine(counter: string, plan: string): void {
-    this.#options.sharedLine?.(counter, plan);
-  }
-
-  droppedPeriods(counter: string, count: number): void {
-    this.#options.droppedPeriods?.(counter, count);
+  report(counter: string, event: MachineEvent): void {
+    this.#options.report?.(counter, event);
   }
 
   get commitPoint(): VoteId | null {

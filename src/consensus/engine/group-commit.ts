@@ -16,6 +16,11 @@ import type {
 import type { EntryRows } from './entry-rows.ts';
 import type { LoadedCounter, LoadedCounters } from './loaded-counters.ts';
 
+/** If the previous flush had this many counters, the next one waits for as many to accumulate. */
+export const GROUP_COMMIT_SIZE = 16;
+/** The longest that a flush waits for them. It is shorter than a tick, so it has its own timer. */
+export const GROUP_COMMIT_DELAY_MS = 1;
+
 /** A message or a reply. */
 export type OutputEffect = Extract<CounterEffect, { type: 'send' | 'reply' }>;
 

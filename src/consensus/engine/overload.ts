@@ -1,5 +1,4 @@
 import { MAX_IN_FLIGHT, MAX_IN_FLIGHT_WHILE_SLOW, ticks, URGENT_HEADROOM } from '../../base/limits.ts';
-import { isUrgent } from '../../counter/operation.ts';
 import type { CounterMessage } from '../cluster/messages.ts';
 import { majorityAlive } from '../paxos/environment.ts';
 import type { Engine } from './engine.ts';
@@ -56,10 +55,7 @@ export class Overload {
     const { type } = message;
     if (type === 'submit') {
       const { command } = message;
-      return this.rejects(
-        counter,
-        command.type === 'ops' && command.keyed.some(isUrgent) ? URGENT_HEADROOM : 0,
-      );
+      return this.rejects(counter, this.#engine.machine.isUrgent(command) ? URGENT_HEADROOM : 0);
     }
     if (!this.isDiskBehind) return false;
     const writes = type === 'prepare' || type === 'accept' || type === 'chosen' || type === 'learn';

@@ -1,9 +1,8 @@
 import { MAX_WAITING, ticks } from '../../base/limits.ts';
-import type { BatchedOperation } from '../../counter/operation.ts';
-import type { CounterState } from '../../counter/state/state.ts';
 import type { PeerMessage } from '../cluster/messages.ts';
 import type { NodeId, Vote } from '../paxos/ballot.ts';
 import { rowsAbove } from '../register/recent-entries.ts';
+import type { State } from '../register/state.ts';
 import { entriesOf, hasEntries } from '../register/vote.ts';
 import { NameMap } from '../store/name-map.ts';
 import { entryKey, type Store, type StoreKeys } from '../store/store.ts';
@@ -55,9 +54,9 @@ export class Prefetcher {
     return this.#engine.store.isCold() && this.#isOnDisk(counter);
   }
 
-  /** Calls `resume` once a client's request can be handled without waiting for the disk, which may be at once. */
-  request(counter: string, operations: readonly BatchedOperation[], resume: Resume): void {
-    this.#park(counter, keysOf(counter, operations), resume);
+  /** Calls `resume` once a request that looks up the entries `ids` can be handled without waiting for the disk, which may be at once. */
+  request(counter: string, ids: readonly string[], resume: Resume): void {
+    this.#park(counter, keysOf(counter, ids), resume);
   }
 
   /** Adds `message` to the engine's inbox once it can be handled without waiting for the disk. */
@@ -66,7 +65,7 @@ export class Prefetcher {
     if (message.type === 'counter') {
       const { counter, message: inner } = message;
       if (inner.type === 'submit' && inner.command.type === 'ops')
-        this.request(counter, inner.command.keyed, resume);
+        this.request(counter, this.#engine.machine.entryIds(inner.command), resume);
       else this.#park(counter, inner.type === 'accept' ? this.#entriesOf(counter, inner.vote) : [], resume);
     } else if (
       message.type === 'advance' ||
@@ -125,14 +124,14 @@ export class Prefetcher {
   readonly #isEntryOnDisk = (key: string): boolean => !this.#engine.store.isRecentEntry(key);
 
   /** The entries that this node looks up when it learns `vote`. */
-  #entriesOf(counter: string, vote: Vote<CounterState>): string[] {
+  #entriesOf(counter: string, vote: Vote<State>): string[] {
     if (!hasEntries(vote)) return [];
     return Array.from(rowsAbove(entriesOf(vote), counter, this.#engine.shared.commitPoint), entryKey);
   }
 }
 
-function keysOf(counter: string, operations: readonly BatchedOperation[]): string[] {
-  return operations.flatMap(({ key }) => (key === undefined ? [] : entryKey({ counter, id: key.id })));
+function keysOf(counter: string, ids: readonly string[]): string[] {
+  return ids.map((id) => entryKey({ counter, id }));
 }
 
 function sizeOf({ counters, entries }: StoreKeys): number {

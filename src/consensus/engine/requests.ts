@@ -1,9 +1,15 @@
 import { MAX_WAITING } from '../../base/limits.ts';
 import type { Address } from '../cluster/configuration.ts';
-import type { CounterReply } from '../register/counter.ts';
+import type { ReadReply } from '../paxos/reader.ts';
+import type { BatchReply } from '../register/machine.ts';
+import type { Types } from '../register/state.ts';
+import type { IncrementReply } from '../register/sum-batcher.ts';
 
-export type CoreReply =
-  | CounterReply
+/** The reply to a request. `T` and `B` add what a state machine puts in its states and in its replies to operations. */
+export type CoreReply<T extends Types = Types, B extends BatchReply = BatchReply> =
+  | IncrementReply
+  | B
+  | ReadReply<T>
   | { readonly type: 'overloaded' }
   /** The request depends on the time, and this node's clock is not synchronized. */
   | { readonly type: 'no time' }
@@ -14,7 +20,9 @@ export type CoreReply =
   | { readonly type: 'interrupted'; readonly error: Error };
 
 /** Receives the reply to one request. */
-export type Done = (reply: CoreReply) => void;
+export type Done<T extends Types = Types, B extends BatchReply = BatchReply> = (
+  reply: CoreReply<T, B>,
+) => void;
 
 interface PendingRequest {
   readonly request: number;

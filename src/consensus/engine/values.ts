@@ -1,13 +1,10 @@
-import { type CounterTypes, hasTtl, visibleState, zero } from '../../counter/state/state.ts';
 import type { ClusterTime } from '../cluster/clocks.ts';
 import { isCaughtUp } from '../paxos/environment.ts';
 import { effectiveVote } from '../paxos/learner.ts';
-import { counterVote } from '../register/vote.ts';
+import { newVote } from '../register/vote.ts';
 import { EMPTY } from '../store/store.ts';
 import type { Engine } from './engine.ts';
 import type { Done } from './requests.ts';
-
-const VOTES = { zero, vote: counterVote };
 
 /** Serves local reads (GET …/value), which normally involve no other node. */
 export class Values {
@@ -43,6 +40,7 @@ export class Values {
 
   #readDurable(name: string, done: Done): void {
     const engine = this.#engine;
+    const { machine } = engine;
     // Read the clock before waiting for a flush, during which the TTL may be renewed.
     const { now: time, isSet } = this.#clock;
     const respond = () => {
@@ -52,16 +50,14 @@ export class Values {
       const isLost = () => !register?.chosen?.state.exists && counter?.register.chosen?.state.exists;
       if (engine.failure !== null && (register === null || isLost()))
         return done({ type: 'failed', error: engine.failure });
-      const vote = effectiveVote<CounterTypes>(
-        VOTES,
-        register?.chosen ?? null,
-        engine.shared.durable.commitPoint,
-      );
+      const { commitPoint } = engine.shared.durable;
+      const vote = effectiveVote(engine.registerMachine, register?.chosen ?? null, commitPoint);
       // Right after startup, the only time available is the local wall clock, which may be wrong.
-      if (!isSet && hasTtl(vote?.state)) return this.#readConsistent(name, done);
+      if (!isSet && vote !== null && machine.hasTtl(vote.state)) return this.#readConsistent(name, done);
       engine.tracing?.shown(name, vote);
-      const state = visibleState(vote?.state ?? zero, engine.environment.closed);
-      const shown = vote === null || state === vote.state ? vote : counterVote(vote.ballot, vote.slot, state);
+      const state = machine.visible(vote?.state ?? machine.zero, engine.environment.closed);
+      const shown =
+        vote === null || state === vote.state ? vote : newVote(machine, vote.ballot, vote.slot, state);
       done({ type: 'read', vote: shown, time, isSynchronized: isSet, unresponsive: [], began: null });
     };
     const counter = engine.counters.peek(name)?.counter;

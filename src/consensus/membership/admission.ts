@@ -3,8 +3,6 @@
 import { COUNTERS_PER_PAGE, ticks } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
-import { counts, zero } from '../../counter/state/state.ts';
-import type { Settings } from '../../service/settings.ts';
 import { parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { checkInstance, type Instance, lostStore, staleness } from '../cluster/instance.ts';
@@ -18,8 +16,9 @@ import {
   REMOVED,
 } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+import { counts } from '../register/state.ts';
 import { type ClusterVersion, MIGRATION_ADVICE, OLDEST_VERSION, releaseOf } from '../register/version.ts';
-import type { NodeStore, Store, StoreRejection } from '../store/store.ts';
+import type { Durability, NodeStore, Store, StoreRejection } from '../store/store.ts';
 import {
   clusterOf,
   FOREIGN,
@@ -46,7 +45,7 @@ const ABANDONED_ADVICE =
 interface AdmissionOptions {
   readonly store: NodeStore;
   readonly instance: Instance;
-  readonly durability: Settings['durability'];
+  readonly durability: Durability;
   readonly log: Log;
   /** Null until this node is configured. */
   readonly membership: () => Membership | null;
@@ -249,10 +248,10 @@ export function logAbandoned(store: Store, self: NodeId, log: Log): void {
   for (let page = store.allPending(null, COUNTERS_PER_PAGE); page.length > 0; ) {
     for (const counter of page) {
       const { pending, register } = store.load(counter) ?? {};
-      const state = register?.chosen?.state ?? zero;
+      const state = register?.chosen?.state;
       let amount = 0n;
       for (const batch of [pending?.sealed, pending?.open])
-        if (batch != null && !counts(state, self, batch.number)) amount += batch.amount;
+        if (batch != null && !(state && counts(state, self, batch.number))) amount += batch.amount;
       if (amount !== 0n)
         log('warn', 'increments abandoned', { counter, amount: `${amount}`, advice: ABANDONED_ADVICE });
     }

@@ -1,8 +1,6 @@
 /** Configures this node, either from an operator's POST /config or from a configured node's invitation. */
 
-import { storeFailed, unavailable } from '../../service/api/reasons.ts';
-import type { ConfigRequest, ConfigResult } from '../../service/api/service.ts';
-import type { ListenAddress, Settings } from '../../service/settings.ts';
+import type { ListenAddress } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import {
   type ClusterState,
@@ -23,6 +21,8 @@ import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
 import { type Admission, checkVersion, hasVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
 import { DECISION_TIMEOUT_MS, isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
+import type { ConfigRequest, ConfigResult } from './results.ts';
+import { storeFailed, unavailable } from './results.ts';
 import { identify, sameNode } from './self-discovery.ts';
 
 const HAS_CONFIG: LinkRejection = { status: 200, reason: 'this node is already configured' };
@@ -41,7 +41,8 @@ interface Host {
 }
 
 interface BootstrapOptions {
-  readonly settings: Settings;
+  /** `id` names this node's data directory. `advertise` is its address, if the operator has set one. */
+  readonly settings: { readonly id: string; readonly advertise?: Address };
   readonly store: NodeStore;
   /** The address that the server is bound to, with its actual port. */
   readonly listening: () => ListenAddress;

@@ -10,12 +10,9 @@ import { isErrorCode } from '../../base/error-codes.ts';
 import {
   GOSSIP_INTERVAL_MS,
   LOOKUP_TIMEOUT_MS,
-  MAX_DASHBOARD_RESPONSE_BYTES,
   PEER_REQUEST_TIMEOUT_MS,
   QUERY_ROUND_TRIPS,
 } from '../../base/limits.ts';
-import { SEE_RECOVERY, unavailable } from '../../service/api/reasons.ts';
-import type { ConfigRequest, ConfigResult } from '../../service/api/service.ts';
 import { type Address, isListedIn, type Member, type NodeChange } from '../cluster/configuration.ts';
 import { type KnownNode, type Membership, membersOf } from '../cluster/membership.ts';
 import { tryParseJson } from '../codec/configuration.ts';
@@ -29,6 +26,8 @@ import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/peer-
 import { checkVersion } from './admission.ts';
 import { CLONE_CHECK_TIMEOUT_MS, MAX_CLONE_CHECK_PEERS } from './clone-detection.ts';
 import type { LocalNode } from './members.ts';
+import type { ConfigRequest, ConfigResult } from './results.ts';
+import { conflict, SEE_RECOVERY, unavailable } from './results.ts';
 import { sameNode } from './self-discovery.ts';
 
 /** How long a membership change waits for the new configuration to be chosen, and then for the nodes to catch up. */
@@ -158,7 +157,7 @@ export class Reconfiguration {
     if (!isDecided()) {
       const rejection =
         this.#checkPreconditions(core, found) ??
-        (await comparePolicies(this.#options, found.joining, request)) ??
+        (await vetoOf(request, found.joining)) ??
         (await reserve(this.#options, found.joining, address, core.version));
       if (rejection !== null && !isDecided()) return rejection;
     }
@@ -322,37 +321,13 @@ async function latestEpoch(
   return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
 }
 
-const policyStatus = z.object({ policies: z.string().nullable() });
-
-/**
- * A new node has no earlier policies and no counters, so it accepts a file that the members reject because usage would go
- * unbilled. Returns null if all joining nodes have the required policies.
- */
-async function comparePolicies(
-  { links }: ReconfigurationOptions,
+/** Returns null if the application admits all of the `joining` nodes. */
+async function vetoOf(
+  { checkJoining }: ConfigRequest,
   joining: readonly Address[],
-  { policies, authorization }: ConfigRequest,
 ): Promise<ConfigResult | null> {
-  if (policies === undefined) return null;
-  const request = { authorization, accept: 'application/json', maxBytes: MAX_DASHBOARD_RESPONSE_BYTES };
-  const compare = async (address: Address) => {
-    const response = await links.requestPeer(address, '/status', request);
-    if (response?.status === 401)
-      return conflict(
-        `${address} rejected this request's token when it was asked for its policies: give it the same token file as the other nodes; nothing was changed`,
-      );
-    const status = tryParseJson(policyStatus, response?.body);
-    if (status === null) {
-      const cause = response === null ? 'did not respond' : `returned ${response.status}`;
-      return unavailable(`${address} ${cause} when it was asked for its policies; nothing was changed`);
-    }
-    if (status.policies === policies) return null;
-    return conflict(
-      `${address} has other policies (${status.policies ?? 'none'}) than the cluster (${policies}), so its writes could go unbilled: ` +
-        'give it the same policy file, and check with `quorate status` that the members have accepted theirs; nothing was changed',
-    );
-  };
-  return (await Promise.all(joining.map(compare))).find((rejection) => rejection !== null) ?? null;
+  if (checkJoining === undefined) return null;
+  return (await Promise.all(joining.map(checkJoining))).find((rejection) => rejection !== null) ?? null;
 }
 
 /**
@@ -416,10 +391,6 @@ function checkJoiningNode(
 
 function needsEmptyStore(address: Address, reason: string): ConfigResult {
   return conflict(`${address} ${reason}: start it with an empty data directory; nothing was changed`);
-}
-
-function conflict(reason: string): ConfigResult {
-  return { type: 'conflict', reason };
 }
 
 export function isSame(some: readonly string[], others: readonly string[]): boolean {

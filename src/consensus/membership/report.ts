@@ -1,34 +1,24 @@
 /** A node's report on its cluster: the members, which of them are reachable, and the progress of a change. */
-import { RESTORING, SEE_RECOVERY } from '../../service/api/reasons.ts';
-import type { ConfigReport, Readiness } from '../../service/api/service.ts';
-import type { Address } from '../cluster/configuration.ts';
+
 import { type Membership, membersOf } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Links } from '../transport/links.ts';
 import type { LocalNode } from './members.ts';
+import type { MemberReport, Readiness } from './results.ts';
+import { RESTORING, SEE_RECOVERY } from './results.ts';
 
 /** Tracks when each node last became reachable or unreachable. */
 export class Reachability {
   readonly #startedAt = new Date();
   readonly #since = new Map<NodeId, Date>();
-  readonly #redis = new Map<NodeId, Address | undefined>();
 
   /** Call this when the link to `node` comes up or goes down. */
   changed(node: NodeId): void {
     this.#since.set(node, new Date());
   }
 
-  /** Records the node's Redis address, if it has one. */
-  servesRedis(node: NodeId, address: Address | undefined): void {
-    this.#redis.set(node, address);
-  }
-
   since(node: NodeId): Date {
     return this.#since.get(node) ?? this.#startedAt;
-  }
-
-  redis(node: NodeId): Address | undefined {
-    return this.#redis.get(node);
   }
 }
 
@@ -41,7 +31,7 @@ export function reportOf(
   core: LocalNode | null,
   reachability: Reachability,
   { rejectionOf, lookupErrorOf, mesh }: LinkHealth,
-): ConfigReport {
+): MemberReport {
   if (membership === null) return { actors: [], epoch: 0, nodes: [], leavers: [] };
   const { voters, leavers } = membersOf(membership);
   const { configuration, drained, backup } = membership;
@@ -62,8 +52,6 @@ export function reportOf(
       };
       const since = reachability.since(id).toISOString();
       const isReached = core?.alive.has(id) ?? false;
-      const redis = reachability.redis(id);
-      if (isReached && redis !== undefined) return { ...node, reachableSince: since, redis };
       if (isReached) return { ...node, reachableSince: since };
       const rejection = rejectionOf(address);
       return { ...node, unreachableSince: since, ...(rejection === null ? {} : { rejection }) };

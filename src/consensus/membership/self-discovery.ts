@@ -2,14 +2,14 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
 import { isLocalHost } from '../../base/net/sockets.ts';
-import type { ListenAddress, Settings } from '../../service/settings.ts';
+import type { ListenAddress } from '../cluster/addresses.ts';
 import { nodeEndpoint, normalizeNode, parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance } from '../cluster/instance.ts';
 import { addressesOf, type Membership } from '../cluster/membership.ts';
 import type { LinkSettings } from '../transport/hello.ts';
 
-const ALL_INTERFACES = ['::', '0.0.0.0'];
+export const ALL_INTERFACES = ['::', '0.0.0.0'];
 
 type Identified =
   | { readonly type: 'self'; readonly self: Address }
@@ -131,14 +131,7 @@ async function localAddressFor(address: string, port: number): Promise<string | 
 }
 
 /** The settings for this node's links: the contents of its handshake, and the addresses of its peers. */
-export function linkSettingsOf(
-  membership: Membership,
-  instance: Instance,
-  { redis }: Pick<Settings, 'redis'>,
-): LinkSettings {
+export function linkSettingsOf(membership: Membership, instance: Instance): LinkSettings {
   const { self: id, address: self, initialAddress, cluster, backup } = membership;
-  const own = { self, id, initialAddress, nodes: addressesOf(membership), cluster, backup, ...instance };
-  if (redis === undefined || redis.port === 0) return own;
-  const { host } = ALL_INTERFACES.includes(redis.host) ? nodeEndpoint(self) : redis;
-  return { ...own, redis: normalizeNode({ host, port: redis.port }) };
+  return { self, id, initialAddress, nodes: addressesOf(membership), cluster, backup, ...instance };
 }

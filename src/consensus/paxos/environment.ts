@@ -8,8 +8,8 @@ export interface Acknowledged {
   isAcknowledged(origin: NodeId, number: SequenceNumber): boolean;
 }
 
-/** The state machine that a register replicates. */
-export interface Machine<T extends TypeConfig> {
+/** What the roles need to know about a register's states and commands. See `registerMachine` for those of a counter. */
+export interface RegisterMachine<T extends TypeConfig> {
   readonly zero: T['state'];
   /** Creates a vote. The machine decides how to represent it. */
   vote(ballot: Ballot, slot: number, state: T['state']): VoteOf<T>;
@@ -132,7 +132,7 @@ export interface Shared extends SharedPromise {
 
 /** Everything that the roles of a register need besides the register itself. `A` is the type of the replies. */
 export interface Context<T extends TypeConfig, A = never, E extends Environment = Environment> {
-  readonly machine: Machine<T>;
+  readonly machine: RegisterMachine<T>;
   readonly environment: E;
   readonly shared: Shared;
   readonly effects: Omit<Effects<T, A>, 'shift' | 'take'>;

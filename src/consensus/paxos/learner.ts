@@ -6,7 +6,7 @@
  * highest vote, up to that ID, that is or ever will be chosen (docs/internals/protocol.md, "Commit points").
  */
 import { compareVotes, type VoteId } from './ballot.ts';
-import type { Machine } from './environment.ts';
+import type { RegisterMachine } from './environment.ts';
 import type { Register, TypeConfig, VoteOf } from './message.ts';
 
 /** Whether the effective chosen vote is at least `id`. */
@@ -20,7 +20,7 @@ export function knows(
 
 /** Null if the node has neither a chosen vote nor a commit point. */
 export function effectiveVote<T extends TypeConfig>(
-  machine: Pick<Machine<T>, 'zero' | 'vote'>,
+  machine: Pick<RegisterMachine<T>, 'zero' | 'vote'>,
   chosen: VoteOf<T> | null,
   commitPoint: VoteId | null,
 ): VoteOf<T> | null {

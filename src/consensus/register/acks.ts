@@ -3,10 +3,10 @@
  * Latency, 2015). An origin's ack number says that it no longer waits for any batch with a lower number.
  */
 
-import type { BatchNumber } from '../../counter/state/state.ts';
 import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { compareNumbers } from '../paxos/message.ts';
 import { type ClosedTime, type ClosedTimes, withClosedTime } from './closed-time.ts';
+import type { BatchNumber } from './state.ts';
 import { type ClusterVersion, OLDEST_VERSION } from './version.ts';
 
 export interface Ack {

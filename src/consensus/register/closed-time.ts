@@ -1,6 +1,6 @@
 /**
  * The closed time (docs/internals/protocol.md, "Closed time"; compare CockroachDB's closed timestamps, Taft et al., 2020, section 3.5).
- * A purged counter and a final period have ended by some node's clock, and the closed time makes them end for all clocks.
+ * A purged counter, and anything that was reported as final, has ended by some node's clock, and the closed time makes it end for all clocks.
  *
  * One number that only rises would end every new TTL at once after the clocks are set back. So that starts a new era, and
  * a state is subject only to the closed times of its own era and later ones.

@@ -1,6 +1,3 @@
-import { OperationBatcher, type OperationReply } from '../../counter/batching/operation-batcher.ts';
-import type { BatchedOperation } from '../../counter/operation.ts';
-import type { BatchNumber, CounterState, CounterTypes } from '../../counter/state/state.ts';
 import { compareVotes, type NodeId, type Vote } from '../paxos/ballot.ts';
 import type { Effect } from '../paxos/effects.ts';
 import { earlier, majorityAlive } from '../paxos/environment.ts';
@@ -8,12 +5,14 @@ import type { Register } from '../paxos/message.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import { Replica } from '../paxos/replica.ts';
 import type { OriginContext, OriginEnvironment } from './delivery.ts';
+import type { Batcher, BatchReply, StateMachine } from './machine.ts';
+import type { BatchNumber, State, Types } from './state.ts';
 import { type IncrementReply, type Pending, SumBatcher, watermarkOf } from './sum-batcher.ts';
 import { hasEntries } from './vote.ts';
 
-export type CounterReply = IncrementReply | OperationReply | ReadReply<CounterTypes>;
-export type CounterEffect = Effect<CounterTypes, CounterReply>;
-export type CounterContext = OriginContext<CounterReply>;
+export type CounterReply = IncrementReply | BatchReply | ReadReply<Types>;
+export type CounterEffect = Effect<Types, CounterReply>;
+export type CounterContext = OriginContext<CounterReply> & Pick<StateMachine, 'createBatcher'>;
 
 /**
  * One counter on one node: a replica of its Paxos register, and the two batchers that send this node's writes to it.
@@ -22,18 +21,14 @@ export type CounterContext = OriginContext<CounterReply>;
  * Writes and reads only join a queue. They are sent when the engine ends its turn by calling `turn`, which it repeats
  * until there are no more effects.
  */
-export class Counter extends Replica<CounterTypes, IncrementReply | OperationReply, OriginEnvironment> {
+export class Counter extends Replica<Types, IncrementReply | BatchReply, OriginEnvironment> {
   /** The pending increments that would be recovered after a crash. The engine updates them after each flush. */
   durablePending: Pending | null;
+  declare protected readonly context: CounterContext;
   #sums: SumBatcher | null;
-  #operations: OperationBatcher | null = null;
+  #operations: Batcher | null = null;
 
-  constructor(
-    context: CounterContext,
-    name: string,
-    register: Register<CounterTypes>,
-    pending: Pending | null,
-  ) {
+  constructor(context: CounterContext, name: string, register: Register<Types>, pending: Pending | null) {
     super(context, name, register);
     this.durablePending = pending;
     this.#sums = pending === null ? null : new SumBatcher(context, pending, this);
@@ -71,14 +66,14 @@ export class Counter extends Replica<CounterTypes, IncrementReply | OperationRep
     this.#sums.increment(request, amount);
   }
 
-  /** See `OperationBatcher.enqueue`. */
-  enqueue(request: number, operation: BatchedOperation, isLast: boolean): void {
-    this.#operations ??= new OperationBatcher(this.context, this);
+  /** See `Batcher.enqueue`. */
+  enqueue(request: number, operation: object, isLast: boolean): void {
+    this.#operations ??= this.context.createBatcher(this.context, this);
     this.#operations.enqueue(request, operation, isLast);
   }
 
   /** Takes the reply to the request OWN_READ, which the counter made itself. */
-  readFinished(reply: ReadReply<CounterTypes>): void {
+  readFinished(reply: ReadReply<Types>): void {
     this.#operations?.readFinished(reply);
   }
 
@@ -110,7 +105,7 @@ export class Counter extends Replica<CounterTypes, IncrementReply | OperationRep
   }
 
   /** A chosen vote settles the batches that it includes, no matter how this node learned of it. */
-  protected override learned(vote: Vote<CounterState>, previous: Vote<CounterState> | null): void {
+  protected override learned(vote: Vote<State>, previous: Vote<State> | null): void {
     if (vote !== previous && hasEntries(vote)) {
       // An earlier chosen state had all of these entries up to its own ID, unless it is the zero state of a purge.
       const isCovered = previous !== null && hasEntries(previous) && compareVotes(previous, vote) <= 0;

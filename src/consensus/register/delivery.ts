@@ -1,9 +1,9 @@
 import { MAX_ADAPTIVE_TIMEOUT_TICKS } from '../../base/limits.ts';
-import type { BatchNumber, Command, CounterTypes } from '../../counter/state/state.ts';
 import type { Ballot, NodeId } from '../paxos/ballot.ts';
 import type { Release } from '../paxos/effects.ts';
 import { backoff, type Context, type Environment, majorityAlive } from '../paxos/environment.ts';
 import type { ClosedTimes } from './closed-time.ts';
+import type { BatchNumber, Types } from './state.ts';
 
 /** What a node needs in order to accept writes from its clients. */
 export interface OriginEnvironment extends Environment, Minority {
@@ -33,7 +33,7 @@ export interface Minority {
   readonly awaitsNewVoters: boolean;
 }
 
-export type OriginContext<A> = Context<CounterTypes, A, OriginEnvironment>;
+export type OriginContext<A> = Context<Types, A, OriginEnvironment>;
 
 /** What a batcher needs to know about the local replica. */
 export interface LocalReplica {
@@ -58,7 +58,7 @@ export function submit(
   { environment, effects }: OriginContext<unknown>,
   replica: LocalReplica,
   delivery: Delivery,
-  command: Command,
+  command: Types['command'],
   release: Release,
 ): void {
   const { self, now } = environment;

@@ -62,3 +62,9 @@ export function decodeUuid(from: ByteReader, what: string): NodeId {
 export function decodeNodeText(from: ByteReader, what: string): NodeId {
   return interned(from.text(what, MAX_NAME_BYTES));
 }
+
+/** How node IDs are encoded. Links and the store each replace them with small numbers. */
+export interface NodeCodec {
+  encode(to: ByteWriter, node: NodeId): void;
+  decode(from: ByteReader, what: string): NodeId;
+}

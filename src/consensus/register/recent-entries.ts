@@ -4,15 +4,17 @@
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
 import { MAX_ENTRY_BYTES } from '../../base/limits.ts';
-import { ID_LENGTH } from '../../counter/entries/entry.ts';
 import { type Ballot, compareBallots, compareVotes, higherVote, type VoteId } from '../paxos/ballot.ts';
 import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from './node-id.ts';
+
+/** An entry's ID has exactly this many ASCII characters, which the state machine chooses. */
+export const ID_LENGTH = 23;
 
 export interface Entry {
   readonly id: string;
   /** Unix time in milliseconds. It never decreases. */
   readonly expiresAt: number;
-  /** The output of `encodeContent`. */
+  /** A Latin-1 string of at most MAX_ENTRY_BYTES, which only the state machine understands. */
   readonly content: string;
 }
 
@@ -237,8 +239,13 @@ export function readEntries(from: ByteReader, builds: boolean): RecentEntries {
   return builds ? { runs, floor } : NO_ENTRIES;
 }
 
+export function decodeEntryId(from: ByteReader): string {
+  skipEntryId(from);
+  return from.last(ID_LENGTH);
+}
+
 /** An ID must be ASCII, or it could make the key of its row longer than the store allows. */
-export function skipEntryId(from: ByteReader): void {
+function skipEntryId(from: ByteReader): void {
   const start = from.skip(ID_LENGTH, 'entry ID');
   let bits = from.seek(start + ID_LENGTH - 4).word('entry ID');
   for (from.seek(start); from.position + 4 < start + ID_LENGTH; ) bits |= from.word('entry ID');

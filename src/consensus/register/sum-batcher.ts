@@ -1,4 +1,3 @@
-import type { BatchNumber, CounterState, SumBatch } from '../../counter/state/state.ts';
 import type { NodeId, Vote, VoteId } from '../paxos/ballot.ts';
 import { earlier, majorityAlive } from '../paxos/environment.ts';
 import { compareNumbers } from '../paxos/message.ts';
@@ -11,6 +10,7 @@ import {
   submit,
   timesOut,
 } from './delivery.ts';
+import type { BatchNumber, State, SumBatch } from './state.ts';
 
 /** The result of one increment. `recorded` is a 202: the increment is durable on this node and will be applied later. */
 export type IncrementReply =
@@ -179,7 +179,7 @@ export class SumBatcher {
   }
 
   /** Handles a chosen vote. Throws StolenIdentity if it includes a batch that this node never sent. */
-  learn(vote: Vote<CounterState>): void {
+  learn(vote: Vote<State>): void {
     const { environment, effects } = this.#context;
     const batch = this.#inFlight;
     const counted = batch === null ? undefined : vote.state.origins.get(environment.self);

@@ -1,19 +1,22 @@
 /** The formats of the store's records. */
+
 import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
 import type { Membership } from '../cluster/membership.ts';
 import {
   decodeAcks,
   decodeBallot,
-  decodeNumber,
   decodeVoteId,
   encodeAcks,
   encodeBallot,
-  encodeNumber,
   encodeVoteId,
-  type NodeCodec,
+  type Formats,
 } from '../codec/protocol.ts';
 import { compareBallots, compareVotes, interned, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import type { StateMachine } from '../register/machine.ts';
+import type { NodeCodec } from '../register/node-id.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
+import { decodeNumber, encodeNumber } from '../register/state.ts';
+import type { StateFormat } from '../register/vote.ts';
 import { dueAt, encodedState, readDecodedVote, readValidVote, readVote } from '../register/vote.ts';
 import { damaged, type TableLocation } from './lmdb-format.ts';
 import type { CounterRegister, Pending, RecordedBatch, SharedState, Store } from './store.ts';
@@ -52,22 +55,22 @@ export type NodeRecord = Pick<Store, 'identity' | 'incarnation' | 'membership'>;
 /** The due time of a register that never becomes a candidate for purging. */
 export const NEVER = Infinity;
 
-export function dueTimeOf(register: CounterRegister): number {
-  return dueAt(register) ?? NEVER;
+export function dueTimeOf(format: StateFormat, register: CounterRegister): number {
+  return dueAt(format, register) ?? NEVER;
 }
 
 /** Says which fields a register has. PROMISE_OF_VOTE and CHOSEN_IS_VOTE stand for fields that are not repeated. */
 const [VOTE, PROMISE, PROMISE_OF_VOTE, CHOSEN, CHOSEN_IS_VOTE, FLAGS] = [1, 2, 4, 8, 16, 32];
 
 /**
- * The due time and the vote IDs come first, so that scans can stop before the states. `due` is `dueTimeOf(register)`.
+ * The due time and the vote IDs come first, so that scans can stop before the states. `due` is its `dueTimeOf`.
  * Returns the bytes of the state that ends the record, or 0.
  */
 export function encodeRegister(
   to: ByteWriter,
   register: CounterRegister,
   due: number,
-  nodes: NodeCodec,
+  nodes: Formats,
 ): number {
   const { promise, vote, chosen } = register;
   const isPromiseOfVote = vote !== null && compareBallots(promise, vote.ballot) === 0;
@@ -81,10 +84,10 @@ export function encodeRegister(
   if (vote !== null) encodeVoteId(to, vote, nodes);
   if (ownChosen !== null) encodeVoteId(to, ownChosen, nodes);
   if (ownPromise !== null) encodeBallot(to, ownPromise, nodes);
-  if (vote !== null) to.characters(encodedState(vote));
-  if (ownChosen !== null) to.characters(encodedState(ownChosen));
+  if (vote !== null) to.characters(encodedState(nodes.machine, vote));
+  if (ownChosen !== null) to.characters(encodedState(nodes.machine, ownChosen));
   const last = ownChosen ?? vote;
-  return last === null ? 0 : encodedState(last).length;
+  return last === null ? 0 : encodedState(nodes.machine, last).length;
 }
 
 export function decodeDueTime(from: ByteReader): number {
@@ -100,7 +103,7 @@ export const dueTimes: Decoder<number> = { decode: decodeDueTime, isHead: true }
  */
 function decodeRegister(
   from: ByteReader,
-  nodes: NodeCodec,
+  nodes: Formats,
   readLast: typeof readValidVote,
   end = 0,
   id?: VoteId | null,
@@ -113,8 +116,9 @@ function decodeRegister(
   const chosenId = flags & CHOSEN ? decodeVoteId(from, nodes) : null;
   if (id !== undefined && compareVotes(voteId, id) <= 0 && compareVotes(chosenId, id) <= 0) return null;
   const promise = flags & PROMISE ? decodeBallot(from, nodes) : null;
-  const vote = voteId && (chosenId === null ? readLast : readVote)(from, voteId.ballot, voteId.slot, end);
-  const chosen = chosenId && readLast(from, chosenId.ballot, chosenId.slot, end);
+  const vote =
+    voteId && (chosenId === null ? readLast : readVote)(nodes.machine, from, voteId.ballot, voteId.slot, end);
+  const chosen = chosenId && readLast(nodes.machine, from, chosenId.ballot, chosenId.slot, end);
   return {
     promise: flags & PROMISE_OF_VOTE ? (voteId as VoteId).ballot : promise,
     vote,
@@ -122,23 +126,23 @@ function decodeRegister(
   };
 }
 
-export const registerRecords = (nodes: NodeCodec): Decoder<CounterRegister> => ({
+export const registerRecords = (nodes: Formats): Decoder<CounterRegister> => ({
   decode: (from) => decodeRegister(from, nodes, readVote) as CounterRegister,
 });
 
 /** For records in a memtable. Their states were validated when they arrived, and doing that again would slow down every write. */
-export const recentRegisters = (nodes: NodeCodec): Decoder<CounterRegister> => ({
+export const recentRegisters = (nodes: Formats): Decoder<CounterRegister> => ({
   decode: (from, end) =>
     decodeRegister(from, nodes, end === undefined ? readVote : readValidVote, end) as CounterRegister,
 });
 
 /** For candidates for purging, whose chosen states are always looked at. */
-export const dueRegisters = (nodes: NodeCodec): Decoder<CounterRegister> => ({
+export const dueRegisters = (nodes: Formats): Decoder<CounterRegister> => ({
   decode: (from) => decodeRegister(from, nodes, readDecodedVote) as CounterRegister,
 });
 
 /** Decodes the registers whose vote or chosen vote is above `id`, and all others as null. */
-export const registersAbove = (nodes: NodeCodec, id: VoteId | null): Decoder<CounterRegister | null> => ({
+export const registersAbove = (nodes: Formats, id: VoteId | null): Decoder<CounterRegister | null> => ({
   decode: (from) => decodeRegister(from, nodes, readVote, 0, id),
   isHead: true,
 });
@@ -257,11 +261,16 @@ function decodeRecordedBatch(from: ByteReader): RecordedBatch {
  * Stores each node ID once, so that records can refer to it by index. Indexes are never reused, so old records stay
  * valid after a membership change.
  */
-export class NodeDictionary implements NodeCodec {
+export class NodeDictionary implements Formats {
+  readonly machine: StateMachine;
   readonly #nodes: NodeId[] = [];
   readonly #indexes = new Map<NodeId, number>();
   /** How many entries are stored. */
   #taken = 0;
+
+  constructor(machine: StateMachine) {
+    this.machine = machine;
+  }
 
   encode(to: ByteWriter, node: NodeId): void {
     to.natural(this.intern(node));

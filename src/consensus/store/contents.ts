@@ -7,13 +7,15 @@
  * content may end with a reference, which is the offset and the length of a state in the record that it replaces. That record
  * is always of the same generation, so recovery needs nothing from LMDB, which a partial checkpoint may have changed.
  */
+
 import { ByteReader, ByteWriter, MalformedError } from '../../base/bytes.ts';
-import { ID_LENGTH, isUnfinished } from '../../counter/entries/entry.ts';
 import { decodeVoteId, encodeVoteId } from '../codec/protocol.ts';
 import { compareVotes, higherVote, type VoteId, voteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
+import type { StateMachine } from '../register/machine.ts';
 import { upperBound } from '../register/name-order.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
+import { ID_LENGTH } from '../register/recent-entries.ts';
 import {
   type Decoder,
   decodeDueTime,
@@ -63,7 +65,7 @@ import type { Committed } from './writer.worker.ts';
 
 /**
  * The keys of `meta`. The last two never go through the journal: GENERATION is the first one that isn't fully checkpointed,
- * and UNFINISHED lists the holds that were unfinished when it was stored.
+ * and UNFINISHED lists the entries that were unfinished when it was stored.
  */
 const [NODE, DICTIONARY, SHARED, TOTALS, GENERATION, UNFINISHED] = [
   'node',
@@ -76,7 +78,7 @@ const [NODE, DICTIONARY, SHARED, TOTALS, GENERATION, UNFINISHED] = [
 
 /** The tags of mutations. EARLIER marks a record whose due time is earlier than that of the record it replaces. */
 const [REGISTER, EARLIER, PENDING, META, ENTRY, EARLIER_ENTRY] = [0, 1, 2, 3, 4, 5];
-/** This flag is added to the tag of an unfinished hold. */
+/** This flag is added to the tag of an unfinished entry. */
 const IS_UNFINISHED = 2;
 /** This flag is added to the tag of a register whose content is followed by a reference. */
 const [HAS_REFERENCE, TAGS] = [8, 10];
@@ -131,22 +133,31 @@ class Segments {
 export class Contents {
   readonly database: Database;
   readonly unfinished = new Map<string, EntryRow>();
-  /** The keys of the holds that the replayed journal leaves unfinished. */
+  /** The keys of the entries that the replayed journal leaves unfinished. */
   readonly #replayedUnfinished = new Set<string>();
-  readonly #dictionary = new NodeDictionary();
-  readonly #registers = registerRecords(this.#dictionary);
-  readonly #recentRegisters = recentRegisters(this.#dictionary);
-  readonly #dueRegisters = dueRegisters(this.#dictionary);
-  readonly #entries = entryRecords(this.#dictionary);
-  readonly #sharedRecords = sharedRecords(this.#dictionary);
-  readonly #totalsRecords = totalsRecords(this.#dictionary);
+  readonly machine: StateMachine;
+  readonly #dictionary: NodeDictionary;
+  readonly #registers: Decoder<CounterRegister>;
+  readonly #recentRegisters: Decoder<CounterRegister>;
+  readonly #dueRegisters: Decoder<CounterRegister>;
+  readonly #entries: ReturnType<typeof entryRecords>;
+  readonly #sharedRecords: ReturnType<typeof sharedRecords>;
+  readonly #totalsRecords: ReturnType<typeof totalsRecords>;
   readonly #writer = new ByteWriter();
   readonly #resolved = new ByteWriter();
   #shared = INITIAL_SHARED_STATE;
   #totals = NO_TOTALS;
   #segments = { previous: new Segments(), current: new Segments() };
 
-  constructor(database: Database) {
+  constructor(database: Database, machine: StateMachine) {
+    this.machine = machine;
+    this.#dictionary = new NodeDictionary(machine);
+    this.#registers = registerRecords(this.#dictionary);
+    this.#recentRegisters = recentRegisters(this.#dictionary);
+    this.#dueRegisters = dueRegisters(this.#dictionary);
+    this.#entries = entryRecords(this.#dictionary);
+    this.#sharedRecords = sharedRecords(this.#dictionary);
+    this.#totalsRecords = totalsRecords(this.#dictionary);
     this.database = database;
     this.rotate();
   }
@@ -241,7 +252,7 @@ export class Contents {
   }
 
   #track(key: string, row: EntryRow | null): void {
-    if (row !== null && isUnfinished(row.content)) this.unfinished.set(key, row);
+    if (row !== null && this.machine.isUnfinished(row.content)) this.unfinished.set(key, row);
     else if (this.unfinished.size > 0) this.unfinished.delete(key);
   }
 
@@ -417,7 +428,7 @@ export class Contents {
       replaced.push(found);
       const isDeleted = register === EMPTY_REGISTER;
       const before = found ?? NEVER;
-      const due = isDeleted ? NEVER : dueTimeOf(register);
+      const due = isDeleted ? NEVER : dueTimeOf(this.machine, register);
       size += (isDeleted ? 0 : 1) - (found === null ? 0 : 1);
       highest = higherVote<VoteId>(higherVote<VoteId>(highest, register.vote), register.chosen);
       const tagAt = to.length;
@@ -474,7 +485,7 @@ export class Contents {
       entries += (row === null ? 0 : 1) - (replaces === null ? 0 : 1);
       if (row !== null) highestStamp = higherVote(highestStamp, row.stamp);
       const isEarlier = row !== null && row.expiresAt < (replaces ?? NEVER);
-      const flag = row !== null && isUnfinished(row.content) ? IS_UNFINISHED : 0;
+      const flag = row !== null && this.machine.isUnfinished(row.content) ? IS_UNFINISHED : 0;
       this.#put((isEarlier ? EARLIER_ENTRY : ENTRY) + flag, key, this.#entries, row);
     }
     return { ...totals, highest: higherVote(totals.highest, highestStamp), entries, highestStamp };
@@ -490,7 +501,7 @@ export class Contents {
   #dueTime({ counter, replaces }: RegisterWrite): number | null {
     assertValidName(counter);
     if (replaces === undefined) return this.database.registers.read(counter, dueTimes);
-    return replaces === EMPTY_REGISTER ? null : dueTimeOf(replaces);
+    return replaces === EMPTY_REGISTER ? null : dueTimeOf(this.machine, replaces);
   }
 
   /** Null deletes the record. */

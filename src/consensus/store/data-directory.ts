@@ -3,10 +3,12 @@
  * `creating`, the data file and the journal are written with the new identity, and the manifest is marked `ready`.
  * After a crash in between, creation starts over, which is safe because no peer has seen the store yet.
  */
+
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdtemp, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { StateMachine } from '../register/machine.ts';
 import type { NodeRecord } from './codec.ts';
 import { Contents } from './contents.ts';
 import { LEAVES_AT_STARTUP, LEAVES_AT_STARTUP_MS, verifyDataFile } from './data-file.ts';
@@ -40,6 +42,7 @@ export interface OpenedStore {
 }
 
 interface OpeningOptions {
+  readonly machine: StateMachine;
   readonly durability: Durability;
   readonly journalBytes: number;
   readonly endPhase?: (phase: string) => void;
@@ -50,14 +53,14 @@ interface OpeningOptions {
 export async function openDataDirectory(
   file: string,
   manifest: Manifest,
-  { durability, journalBytes, endPhase = () => {}, onDamage }: OpeningOptions,
+  { durability, journalBytes, endPhase = () => {}, onDamage, machine }: OpeningOptions,
 ): Promise<OpenedStore> {
   endPhase('lock');
   const directory = dirname(file);
   const existing = manifest.read();
   if (existing === null && existsSync(file)) throw withoutManifest(file);
   if (existing?.damage !== undefined) throw new StoreError(existing.damage);
-  const before = existing?.state === 'ready' ? existing : await create(file, manifest, journalBytes);
+  const before = existing?.state === 'ready' ? existing : await create(file, manifest, journalBytes, machine);
   const { identity } = before;
   const deadline = performance.now() + LEAVES_AT_STARTUP_MS;
   const damage = freeListDamage(file, verifyDataFile(file, { maxLeaves: LEAVES_AT_STARTUP, deadline }));
@@ -67,7 +70,7 @@ export async function openDataDirectory(
   let journal: Journal | null = null;
   try {
     const location = { directory, identity, durability, bytes: journalBytes };
-    const contents = new Contents(database);
+    const contents = new Contents(database, machine);
     const generation = firstGeneration(file, contents, identity);
     const recovered = await recover(location, generation);
     endPhase('read');
@@ -141,7 +144,12 @@ export function restore(
   contents.restore();
 }
 
-async function create(file: string, manifest: Manifest, bytes: number): Promise<Identification> {
+async function create(
+  file: string,
+  manifest: Manifest,
+  bytes: number,
+  machine: StateMachine,
+): Promise<Identification> {
   const directory = dirname(file);
   const identity = randomUUID();
   const identification = { identity, incarnation: 0, rejection: null };
@@ -151,7 +159,7 @@ async function create(file: string, manifest: Manifest, bytes: number): Promise<
   const database = await openWithSpaceCheck(file, 'disk');
   const location = { directory, identity, durability: 'disk', bytes } as const;
   try {
-    new Contents(database).create({ identity, incarnation: 0, membership: null }, FIRST_GENERATION);
+    new Contents(database, machine).create({ identity, incarnation: 0, membership: null }, FIRST_GENERATION);
     await Journal.create(location);
   } catch (cause) {
     throw new StoreError(`${directory}: cannot be written`, { cause });

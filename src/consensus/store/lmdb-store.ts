@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isAddressSpaceLimited } from '../../base/runtime/ulimit.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { VoteId } from '../paxos/ballot.ts';
+import type { StateMachine } from '../register/machine.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
 import type { Contents, StoreTransaction } from './contents.ts';
 import { type OpenedStore, openDataDirectory } from './data-directory.ts';
@@ -75,6 +76,7 @@ const BURST = { deletedRows: 16_384, intervalMs: 5_000, fill: 0.005 };
 const POSTPONE = { share: 0.1, shrinkage: 0.02, patienceMs: 1_000, fill: 0.8, intervalMs: 25 };
 
 export interface LmdbStoreOptions {
+  readonly machine: StateMachine;
   readonly directory: string;
   readonly durability: Durability;
   /** Called with the name of each phase of opening the store, when it ends. */

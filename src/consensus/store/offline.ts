@@ -1,12 +1,13 @@
 /** Read-only access to the data directory of a stopped node, for `quorate check` and `quorate export --data`. */
+
 import { constants, existsSync } from 'node:fs';
 import { access, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { explain } from '../../base/observe/explain.ts';
-import { decodeContent } from '../../counter/entries/entry.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+import type { StateMachine } from '../register/machine.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
 import { pendingRecords } from './codec.ts';
 import { Contents, rowOf } from './contents.ts';
@@ -44,7 +45,7 @@ interface ReadOnlyStore {
 }
 
 /** Rejects if a node is using the directory, or if nothing in it can be read. */
-async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyStore> {
+async function openReadOnly(machine: StateMachine, path: string, onDamage: OnDamage): Promise<ReadOnlyStore> {
   const directory = resolve(path);
   const file = join(directory, DATA_FILE);
   await assertReadable(directory);
@@ -67,7 +68,7 @@ async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyS
     await symlink(file, join(lockDirectory, DATA_FILE));
     const database = openDatabase(file, 'process', { readOnlyLink: join(lockDirectory, DATA_FILE) });
     opened.defer(() => database.root.close());
-    const contents = new Contents(database);
+    const contents = new Contents(database, machine);
     const generation = firstGeneration(file, contents, identity);
     const journal = { directory, identity, durability: 'process', bytes: JOURNAL_BYTES } as const;
     const recovered = await recover(journal, generation).catch((error: unknown) => {
@@ -132,13 +133,18 @@ export interface Checked {
 }
 
 /** Reads and verifies every record. Rejects if a node is using the directory, or if it holds no store. */
-export async function checkStore(path: string): Promise<Checked> {
+export async function checkStore(machine: StateMachine, path: string): Promise<Checked> {
   const directory = resolve(path);
   const damages: StoreError[] = [];
   const onDamage = (error: StoreError) => void damages.push(error);
   let contents: StoreContents | null = null;
   try {
-    const { format, identification, contents: stored, close } = await openReadOnly(directory, onDamage);
+    const {
+      format,
+      identification,
+      contents: stored,
+      close,
+    } = await openReadOnly(machine, directory, onDamage);
     try {
       contents = { format, identification, ...scan(stored, onDamage) };
       if (damages.length === 0) unlessDamaged(() => lookUpAll(stored), onDamage);
@@ -173,7 +179,7 @@ function scan(contents: Contents, onDamage: OnDamage): Omit<StoreContents, 'form
   for (const [key, { content }] of entries.intact(contents.entryRecords, onDamage)) {
     // A node decodes the content only when the key is used again.
     try {
-      decodeContent(content);
+      contents.machine.checkEntry(content);
       keys += 1;
     } catch (error) {
       onDamage(damaged(entries, key, explain(error)));
@@ -206,7 +212,7 @@ async function lastWritten(directory: string): Promise<Date | null> {
 }
 
 /**
- * Leaves out the keys, holds and grants of damaged counters. They would suppress the retries of writes that an older backup lacks.
+ * Leaves out the entries of damaged counters. They would suppress the retries of writes that an older backup lacks.
  * Only a lookup distinguishes a damaged counter from a deleted one. It also fails for intact counters near the damage, so a scan confirms it.
  */
 function* entriesOfIntactCounters(contents: Contents, whole: Snapshot): Generator<EntryRow> {
@@ -226,11 +232,12 @@ function* entriesOfIntactCounters(contents: Contents, whole: Snapshot): Generato
 
 /** Runs `read` on a snapshot of the intact records. It must read the counters before the entries. `self` is the ID of the store's node. */
 export async function withStoredSnapshot<T>(
+  machine: StateMachine,
   directory: string,
   onDamage: OnDamage,
   read: (snapshot: Snapshot, self: NodeId, membership: Membership | null) => Promise<T>,
 ): Promise<T> {
-  const { identification, contents, close } = await openReadOnly(directory, onDamage);
+  const { identification, contents, close } = await openReadOnly(machine, directory, onDamage);
   try {
     let isDamaged = false;
     const whole = takeSnapshot(contents, (error) => {

@@ -1,14 +1,14 @@
 /** The storage interface. LmdbStore implements it in production, and MemoryStore in the simulation. */
 
 import { MAX_NAME_BYTES } from '../../base/limits.ts';
-import { ID_LENGTH } from '../../counter/entries/entry.ts';
-import type { CounterTypes } from '../../counter/state/state.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { type Ballot, compareVotes, type VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
 import { type Acks, NO_ACKS } from '../register/acks.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
+import { ID_LENGTH } from '../register/recent-entries.ts';
+import type { Types } from '../register/state.ts';
 import type { Pending } from '../register/sum-batcher.ts';
 
 export type { Pending, RecordedBatch } from '../register/sum-batcher.ts';
@@ -16,7 +16,7 @@ export type { Pending, RecordedBatch } from '../register/sum-batcher.ts';
 /** `disk` survives a power failure. `process` is faster, but survives only a process crash. */
 export type Durability = 'disk' | 'process';
 
-export type CounterRegister = Register<CounterTypes>;
+export type CounterRegister = Register<Types>;
 export type Chosen = CounterRegister['chosen'];
 
 export interface StoredCounter {
@@ -167,7 +167,7 @@ export interface Store {
   entriesAbove(id: VoteId | null, after: string | null, limit: number): EntryPage;
   /** Like `due`, for the entries that expire at or before `time`. */
   dueEntries(time: number, limit: number): EntryRow[];
-  /** The rows of unfinished holds (docs/internals/protocol.md, "Recovery"), by `entryKey`. They are few, and kept in memory. */
+  /** The rows that `StateMachine.isUnfinished` selects, by `entryKey`. They are few, and kept in memory. */
   unfinished(): ReadonlyMap<string, EntryRow>;
   /** The number of entries, whether they have expired or not. */
   entryCount(): number;

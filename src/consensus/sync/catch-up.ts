@@ -1,11 +1,10 @@
 import { BYTES_PER_PAGE, COUNTERS_PER_PAGE, LAZY_FLUSH_SIZE, ticks } from '../../base/limits.ts';
-import { zero } from '../../counter/state/state.ts';
 import type { CatchUpMessage, NamedVote } from '../cluster/messages.ts';
 import type { Engine } from '../engine/engine.ts';
 import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { compareNames, earliest } from '../register/name-order.ts';
 import { sizeOfRow } from '../register/recent-entries.ts';
-import { counterVote, sizeOf } from '../register/vote.ts';
+import { newVote, sizeOf } from '../register/vote.ts';
 import { entryKey } from '../store/store.ts';
 import type { Election } from './election.ts';
 import type { Follower } from './follower.ts';
@@ -225,7 +224,7 @@ export class CatchUp {
       if (vote === null) continue;
       if (compareVotes(vote, start) > 0) {
         votes.push({ counter, vote });
-        bytes += sizeOf(vote);
+        bytes += sizeOf(this.#engine.machine, vote);
       } else if (isFull) others.push(counter);
       bytes += counter.length;
       if (bytes < BYTES_PER_PAGE) continue;
@@ -315,7 +314,7 @@ export class CatchUp {
     const until = earliest([end, stored[limit - 1] ?? null]);
     const own = [...stored, ...engine.counters.unstored(after || null, until).map(({ counter }) => counter)];
     const listed = new Set([...votes.map(({ counter }) => counter), ...others]);
-    const deleted = counterVote(target.ballot, target.slot, zero);
+    const deleted = newVote(engine.machine, target.ballot, target.slot, engine.machine.zero);
     for (const name of own)
       if (!listed.has(name) && (until === null || compareNames(name, until) <= 0))
         engine.learn(engine.load(name), deleted);

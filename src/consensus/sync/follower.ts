@@ -1,14 +1,14 @@
-import type { CounterState } from '../../counter/state/state.ts';
 import type { Advance } from '../cluster/messages.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { LoadedCounter } from '../engine/loaded-counters.ts';
 import { type Ballot, compareBallots, compareVotes, type Vote } from '../paxos/ballot.ts';
 import { upperBound } from '../register/name-order.ts';
+import type { State } from '../register/state.ts';
 import { MAX_OPEN_SLOTS } from './term.ts';
 
 interface ReceivedVote {
   readonly loaded: LoadedCounter;
-  readonly vote: Vote<CounterState>;
+  readonly vote: Vote<State>;
 }
 
 /** The slots above `from`, up to and including `to`, whose chosen votes this node has all learned. */
@@ -41,7 +41,7 @@ export class Follower {
   }
 
   /** Keeps a vote in a term ballot, so that an advance needs to name only its slot. */
-  received(loaded: LoadedCounter, vote: Vote<CounterState>): void {
+  received(loaded: LoadedCounter, vote: Vote<State>): void {
     const order = compareBallots(vote.ballot, this.#ballot);
     if (order < 0) return;
     // Forgetting the previous term's votes could otherwise drop this very counter from memory.

@@ -6,13 +6,11 @@ import {
   TICK_MS,
   ticks,
 } from '../../base/limits.ts';
-import { isDead } from '../../counter/state/state.ts';
-import type { Horizon } from '../../service/api/horizon.ts';
 import type { Engine } from '../engine/engine.ts';
 import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Register, TypeConfig } from '../paxos/message.ts';
-import { finalFloor } from '../register/recent-entries.ts';
+import { type EntryRow, finalFloor } from '../register/recent-entries.ts';
 import type { Chosen, NamedRegister } from '../store/store.ts';
 import type { Closing } from './closing.ts';
 
@@ -44,7 +42,8 @@ export const ABSENT_VOTER_TIMEOUT_MS = 600_000;
 
 interface PurgeOptions {
   readonly engine: Engine;
-  readonly horizon: Horizon;
+  /** See `Core.mayPurge`. */
+  readonly mayPurge: (row: EntryRow) => boolean;
   readonly closing: Closing;
   /** Whether clients have written lately, through any node. */
   readonly isInUse: () => boolean;
@@ -112,7 +111,7 @@ export class Purge {
   purged = 0;
   purgedEntries = 0;
   readonly #engine: Engine;
-  readonly #horizon: Horizon;
+  readonly #mayPurge: (row: EntryRow) => boolean;
   readonly #closing: Closing;
   readonly #isInUse: () => boolean;
   readonly #timeout: number;
@@ -121,13 +120,13 @@ export class Purge {
 
   constructor({
     engine,
-    horizon,
+    mayPurge,
     closing,
     isInUse,
     absentVoterTimeout = ABSENT_VOTER_TIMEOUT_MS,
   }: PurgeOptions) {
     this.#engine = engine;
-    this.#horizon = horizon;
+    this.#mayPurge = mayPurge;
     this.#closing = closing;
     this.#isInUse = isInUse;
     this.#timeout = absentVoterTimeout;
@@ -176,7 +175,7 @@ export class Purge {
     const { environment, store, entries } = this.#engine;
     if (!environment.isSynchronized) return null;
     const due = store.dueEntries(environment.time - PURGE_DELAY_MS, budget);
-    const { length } = due.filter((row) => this.#horizon.mayPurge(row) && entries.purge(row));
+    const { length } = due.filter((row) => this.#mayPurge(row) && entries.purge(row));
     this.purgedEntries += length;
     return due.length === 0 ? null : length;
   }
@@ -224,7 +223,10 @@ export class Purge {
 
   #isGoneBy(chosen: Chosen, time: number): boolean {
     const { environment, entries } = this.#engine;
-    return chosen === null || isDead(chosen.state, time + PURGE_DELAY_MS, environment, entries.evictionPoint);
+    return (
+      chosen === null ||
+      this.#engine.machine.isDead(chosen.state, time + PURGE_DELAY_MS, environment, entries.evictionPoint)
+    );
   }
 }
 

@@ -11,6 +11,7 @@ import {
   type VoteId,
 } from '../paxos/ballot.ts';
 import { isDispensable, majority } from '../paxos/environment.ts';
+import type { BatchReply } from '../register/machine.ts';
 import { compareNames, earliest } from '../register/name-order.ts';
 import type { Term } from './term.ts';
 
@@ -23,7 +24,7 @@ export const SNAPSHOT_TIMEOUT_TICKS = ticks(10_000);
 /** The longest that a node stops handling messages while it flushes for a snapshot. */
 const MAX_SNAPSHOT_PAUSE_TICKS = SLOW_DISK_TICKS;
 
-export type SnapshotFailure = Exclude<CoreReply, { readonly type: 'read' }>;
+export type SnapshotFailure = Exclude<CoreReply, BatchReply | { readonly type: 'read' }>;
 type PageReply = PageMessage & { readonly type: 'readPageReply' };
 
 /** `unresponsive` lists the nodes whose pending increments may be missing. */
@@ -303,7 +304,7 @@ export class Snapshots {
       for (const counter of survey.pending) {
         this.#options.read(counter, (reply) => {
           if (reply.type === 'read') include(reply.vote, reply.unresponsive);
-          else failure = reply;
+          else failure = reply as SnapshotFailure;
           proceed();
         });
       }

@@ -1,5 +1,4 @@
 import { BYTES_PER_PAGE, ticks } from '../../base/limits.ts';
-import type { CounterState } from '../../counter/state/state.ts';
 import type { NamedVote, SlotRange, TermMessage } from '../cluster/messages.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { LoadedCounter } from '../engine/loaded-counters.ts';
@@ -15,6 +14,7 @@ import {
 import { isCaughtUp, isMajority, type OwnTerm } from '../paxos/environment.ts';
 import { knows } from '../paxos/learner.ts';
 import { type EntryRow, rowsAbove, sizeOfRow } from '../register/recent-entries.ts';
+import type { State } from '../register/state.ts';
 import { hasEntries, sizeOf } from '../register/vote.ts';
 import type { CounterRegister } from '../store/store.ts';
 
@@ -48,7 +48,7 @@ interface Slot {
   /** Null once the commit point has passed the slot. */
   loaded: LoadedCounter | null;
   /** The vote that was proposed. Once the commit point has passed, the chosen vote that allowed it. */
-  vote: Vote<CounterState>;
+  vote: Vote<State>;
   /** The nodes that were sent `vote`. */
   asked: readonly NodeId[];
   /** The next slot of the same counter, if it is known. */
@@ -142,7 +142,7 @@ export class Term implements OwnTerm {
   }
 
   /** Call this for each slot, in order. */
-  proposed(loaded: LoadedCounter, vote: Vote<CounterState>, asked: readonly NodeId[]): void {
+  proposed(loaded: LoadedCounter, vote: Vote<State>, asked: readonly NodeId[]): void {
     const slot = { counter: loaded.counter.name, loaded, vote, asked, next: Infinity };
     if (loaded.slot !== null) loaded.slot.next = vote.slot;
     loaded.slot = slot;
@@ -216,7 +216,7 @@ export class Term implements OwnTerm {
   }
 
   /** The commit point from which this node has the rows of all entries that `chosen` no longer carries. */
-  #floorOf(chosen: Vote<CounterState> | null): VoteId | null {
+  #floorOf(chosen: Vote<State> | null): VoteId | null {
     return higherVote(chosen?.state.entries.floor ?? null, this.#engine.entries.floor);
   }
 
@@ -359,7 +359,7 @@ export class Term implements OwnTerm {
         }
       } else if (slot.next > to) {
         votes.push({ counter: slot.counter, vote: slot.vote });
-        bytes += sizeOf(slot.vote);
+        bytes += sizeOf(this.#engine.machine, slot.vote);
       } else if (hasEntries(slot.vote)) {
         // A later vote replaces this one, but may have evicted its entries.
         for (const entry of rowsAbove(slot.vote.state.entries, slot.counter, {

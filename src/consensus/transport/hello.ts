@@ -30,6 +30,12 @@ export const HELLO_HEADER = 'quorate-hello';
  */
 export const PADDING = { 'quorate-padding': '0'.repeat(FULL_PACKET_BYTES) } as const;
 
+/**
+ * What the application wants its peers to know about a node, such as the addresses of its other listeners. On the wire, these are
+ * the fields of a hello that the transport doesn't use, so the receiver must validate them. They must be ASCII.
+ */
+export type Attributes = Readonly<Record<string, unknown>>;
+
 export interface Hello extends Instance {
   /** A hash of the cluster's initial node list. */
   readonly cluster: string;
@@ -50,8 +56,7 @@ export interface Hello extends Instance {
   readonly supportedVersion: ClusterVersion;
   /** Whether the sender's configuration lists the receiver's address as a voter, rather than as a removed node. */
   readonly isToVoter?: boolean | undefined;
-  /** The sender's Redis address, if it has one. */
-  readonly redis?: Address | undefined;
+  readonly attributes?: Attributes | undefined;
 }
 
 /** Rejection status: this node has no configuration yet. */
@@ -107,8 +112,7 @@ export interface LinkSettings extends NodeInstance {
   /** The cluster's initial node list. It never changes, so it identifies the cluster. */
   readonly cluster: readonly Address[];
   readonly backup?: string | undefined;
-  /** This node's Redis address, if it has one. */
-  readonly redis?: Address | undefined;
+  readonly attributes?: Attributes | undefined;
 }
 
 /** The hash that identifies a cluster in a hello. */
@@ -128,7 +132,7 @@ export function hello(
   to: Address,
   known: RememberedInstance | null,
 ): Hello {
-  const { self: from, id, initialAddress, cluster, identity, incarnation, boot, redis } = settings;
+  const { self: from, id, initialAddress, cluster, identity, incarnation, boot, attributes } = settings;
   const isToVoter = settings.isVoter?.(to);
   return {
     cluster: clusterOf(cluster),
@@ -143,14 +147,14 @@ export function hello(
     known,
     supportedVersion: LATEST_VERSION,
     isToVoter,
-    redis,
+    attributes,
   };
 }
 
 /** JSON is safe in an HTTP header here, because all fields are ASCII. */
-export function encodeHello({ supportedVersion, ...hello }: Hello): string {
+export function encodeHello({ supportedVersion, attributes, ...hello }: Hello): string {
   const [oldest] = PROTOCOLS;
-  return JSON.stringify({ protocols: [oldest, supportedVersion], ...hello });
+  return JSON.stringify({ protocols: [oldest, supportedVersion], ...hello, ...attributes });
 }
 
 export function decodeHello(field: unknown): Hello | LinkRejection {
@@ -173,7 +177,11 @@ export function decodeHello(field: unknown): Hello | LinkRejection {
   }
   const parsed = schema.safeParse(theirs);
   if (!parsed.success) return malformed(parsed.error);
-  return { ...parsed.data, supportedVersion: Math.min(protocols[1], latest) };
+  const hello = { ...parsed.data, supportedVersion: Math.min(protocols[1], latest) };
+  const isAttribute = ([name]: [string, unknown]) =>
+    name !== 'protocols' && !Object.hasOwn(schema.shape, name);
+  const attributes = Object.entries(theirs as Attributes).filter(isAttribute);
+  return attributes.length === 0 ? hello : { ...hello, attributes: Object.fromEntries(attributes) };
 }
 
 const natural = z.int().min(0);
@@ -183,7 +191,7 @@ const versionSchema = z.object({ protocols: z.tuple([natural, natural]) });
 
 export const instanceSchema = z.object({ identity: z.string(), incarnation: natural, boot: z.string() });
 
-/** Unknown fields are ignored, so that later versions can add some. */
+/** Unknown fields are allowed, so that later versions and the application can add some. */
 const schema = instanceSchema.extend({
   cluster: z.string(),
   backup: z.string().optional(),
@@ -192,7 +200,6 @@ const schema = instanceSchema.extend({
   id: idSchema,
   initialAddress: addressSchema,
   isToVoter: z.boolean().optional(),
-  redis: addressSchema.optional(),
   known: instanceSchema.extend({ id: idSchema, position: natural, clone: z.string().optional() }).nullable(),
 });
 

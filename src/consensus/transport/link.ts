@@ -5,10 +5,11 @@ import { FRAME_TARGET_BYTES } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
-import type { MeshMessage, PeerMessage, ScriptMessage } from '../cluster/messages.ts';
+import type { ApplicationMessage, MeshMessage, PeerMessage } from '../cluster/messages.ts';
 import { HEARTBEAT } from '../codec/frame.ts';
 import { ProbeCodec } from '../codec/mesh-messages.ts';
 import {
+  applicationFrame,
   clockFrame,
   decodeFrame,
   decodeMeshFrame,
@@ -19,10 +20,10 @@ import {
   meshFrame,
   overloadFrame,
   type Preamble,
-  scriptFrame,
 } from '../codec/messages.ts';
 import { NodeTable } from '../codec/node-table.ts';
 import { type Acks, mergeAcks, NO_ACKS } from '../register/acks.ts';
+import type { StateMachine } from '../register/machine.ts';
 import type { Connection } from './channel.ts';
 import { MAX_FRAME_BYTES } from './channel.ts';
 import { MAX_OUTBOX_BYTES, Outbox } from './outbox.ts';
@@ -42,6 +43,7 @@ const OVERFLOW_ADVICE =
 const TOO_LONG_ADVICE = 'The message was not sent. This is a bug; please report it with this log line.';
 
 export interface LinkOptions {
+  readonly machine: StateMachine;
   readonly peer: Address;
   readonly channel: Connection;
   /** A function, because the timings change with the size of the cluster. */
@@ -49,7 +51,7 @@ export interface LinkOptions {
   readonly log: Log;
   readonly clock?: LamportClock | undefined;
   readonly receiveClock: (message: ClockMessage) => void;
-  readonly receiveScript?: (message: ScriptMessage) => void;
+  readonly receiveApplicationMessage?: (message: ApplicationMessage) => void;
   readonly receiveOverload?: () => void;
   readonly receiveMesh?: (message: MeshMessage) => void;
   readonly receive: (messages: readonly PeerMessage[], acks: Acks) => void;
@@ -60,7 +62,7 @@ export class Link {
   readonly #options: LinkOptions;
   readonly #channel: Connection;
   readonly #outbox = new Outbox();
-  readonly #nodeTable = new NodeTable();
+  readonly #nodeTable: NodeTable;
   readonly #probeCodec = new ProbeCodec();
   readonly #listener: FrameListener;
   /** This node's latest ack numbers. They bypass the outbox, so that dropping a message never drops them. */
@@ -71,6 +73,7 @@ export class Link {
 
   constructor(options: LinkOptions) {
     this.#options = options;
+    this.#nodeTable = new NodeTable(options.machine);
     this.#channel = options.channel;
     this.#listener = {
       clock: (clock) => options.clock?.observe(clock),
@@ -79,7 +82,7 @@ export class Link {
       },
       time: options.receiveClock,
       overload: options.receiveOverload,
-      script: options.receiveScript,
+      application: options.receiveApplicationMessage,
     };
     this.#channel.handler = {
       frame: (payload) => this.#receive(payload),
@@ -128,9 +131,9 @@ export class Link {
     if (this.#channel.bufferedBytes <= MAX_OUTBOX_BYTES) this.#channel.write(overloadFrame());
   }
 
-  /** Dropped if the link is congested, so that scripts never push replication messages out of the outbox. */
-  sendScript(message: ScriptMessage): void {
-    if (this.#isWritable) this.#channel.write(scriptFrame(message));
+  /** Dropped if the link is congested, so that it never pushes replication messages out of the outbox. */
+  sendApplicationMessage(message: ApplicationMessage): void {
+    if (this.#isWritable) this.#channel.write(applicationFrame(message));
   }
 
   /** Bypasses the outbox. Returns false if the message is dropped, because the peer is far behind with reading. */
@@ -170,7 +173,7 @@ export class Link {
 
   #enqueue(message: PeerMessage): void {
     const { log, peer } = this.#options;
-    const encoded = encodeOne(message);
+    const encoded = encodeOne(message, this.#options.machine);
     if (encoded.length > MAX_OUTBOX_BYTES) {
       log('error', 'message too long', {
         peer,

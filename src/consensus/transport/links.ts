@@ -11,7 +11,7 @@ import { OPEN, type Security } from '../../base/security/security.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { ClusterState } from '../cluster/membership.ts';
-import type { PeerMessage, ScriptMessage, Transport } from '../cluster/messages.ts';
+import type { ApplicationMessage, PeerMessage, Transport } from '../cluster/messages.ts';
 import { idSchema, tryParseJson } from '../codec/configuration.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Acks } from '../register/acks.ts';
@@ -149,8 +149,8 @@ export class Links implements Transport {
   }
 
   /** The message is dropped if the link to `to` is down or congested. */
-  sendScript(to: NodeId, message: ScriptMessage): void {
-    this.mesh.linkTo(to)?.sendScript(message);
+  sendApplicationMessage(to: NodeId, message: ApplicationMessage): void {
+    this.mesh.linkTo(to)?.sendApplicationMessage(message);
   }
 
   /**

@@ -19,11 +19,12 @@ import type { Log } from '../../base/observe/log.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { NetworkHealth } from '../cluster/environment.ts';
-import type { PeerMessage, Probe, ScriptMessage, Segment } from '../cluster/messages.ts';
+import type { ApplicationMessage, PeerMessage, Probe, Segment } from '../cluster/messages.ts';
 import { type LinkState, Suspicion, Topology } from '../cluster/topology.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Random } from '../paxos/environment.ts';
 import type { Acks } from '../register/acks.ts';
+import type { StateMachine } from '../register/machine.ts';
 import type { Connection } from './channel.ts';
 import {
   checkHello,
@@ -41,7 +42,7 @@ import { DelayHistory, Distance, Padding, Prober } from './prober.ts';
 import { atDistance, type LinkTimings } from './timings.ts';
 import { reset, Tunnel } from './tunnel.ts';
 
-/** How often a node notifies its peers while it sheds gateway checks, and how long they then treat it as overloaded. */
+/** How often a node notifies its peers that it is overloaded, and how long they then believe it. */
 const OVERLOAD_NOTICE_INTERVAL_MS = 250;
 const OVERLOAD_NOTICE_TTL_MS = 1_000;
 /** A sample of a link's delay includes the time by which flushes take longer than this. */
@@ -75,6 +76,7 @@ export interface Gauges {
 }
 
 export interface MeshOptions {
+  readonly machine: StateMachine;
   readonly log: Log;
   /** For events that can occur on every message. */
   readonly throttledLog?: Log;
@@ -85,9 +87,10 @@ export interface MeshOptions {
   readonly timings: () => LinkTimings;
   readonly listener: MeshListener;
   readonly queries?: LinkQueries;
-  readonly scripts?: {
+  /** Receives the application's messages. If `receive` throws a MalformedError, the link is closed. */
+  readonly application?: {
     linkUp(peer: NodeId): void;
-    receive(from: NodeId, message: ScriptMessage): void;
+    receive(from: NodeId, message: ApplicationMessage): void;
   };
 }
 
@@ -231,7 +234,7 @@ export class Mesh implements NetworkHealth {
     return new Set(this.#reachable.keys());
   }
 
-  /** Tells the peers that this node is shedding gateways' checks, unless it has just done so. */
+  /** Tells the peers that this node is shedding load, unless it has just done so. They can then tell whether sending their own clients elsewhere would help. */
   announceOverload(): void {
     if (this.#readClock() - this.#overload.sentAt < OVERLOAD_NOTICE_INTERVAL_MS) return;
     this.#overload.sentAt = this.#now;
@@ -471,7 +474,7 @@ export class Mesh implements NetworkHealth {
 
   /** Activates the preferred path, and tells the listener if the peer has come or gone. */
   #select(route: PeerPaths, reason = ''): void {
-    const { listener, scripts } = this.#options;
+    const { listener, application } = this.#options;
     const { direct, relayed, active: previous, hello: theirs } = route;
     route.active = route.detourSince === null ? (direct ?? relayed) : (relayed ?? direct);
     if (route.active === previous || theirs === null) return;
@@ -482,7 +485,7 @@ export class Mesh implements NetworkHealth {
     } else if (previous === null || (previous !== direct && previous !== relayed)) {
       this.#reachable.set(theirs.id, route);
       listener.up(theirs.id, theirs);
-      scripts?.linkUp(theirs.id);
+      application?.linkUp(theirs.id);
     }
   }
 
@@ -515,12 +518,13 @@ export class Mesh implements NetworkHealth {
     theirs: Hello,
     closed: (reason: string) => void,
   ): LinkPath {
-    const { log, throttledLog = log, clock, timings, listener, scripts, queries } = this.#options;
+    const { log, throttledLog = log, clock, timings, listener, application, queries } = this.#options;
     const { id } = theirs;
     const since = this.#readClock();
     const isTunnel = channel instanceof Tunnel;
     const prober = new Prober(since, (probe) => link.sendMesh(probe));
     const link: Link = new Link({
+      machine: this.#options.machine,
       peer: route.address,
       channel,
       timings: () => (isTunnel ? atDistance(timings(), this.farthest) : this.timingsOf(route.address)),
@@ -530,7 +534,7 @@ export class Mesh implements NetworkHealth {
         this.#overload.heardAt = this.#readClock();
       },
       receiveClock: (message) => listener.receiveClock(id, message),
-      receiveScript: (message) => scripts?.receive(id, message),
+      receiveApplicationMessage: (message) => application?.receive(id, message),
       receive: (messages, acks) => {
         // After a pause, the lag must show how old these are.
         this.#readClock();

@@ -9,32 +9,20 @@
  * Flags in the head and in the tag say which of the bracketed fields are present. An origin is 16 bytes if it is a UUID,
  * and text otherwise.
  */
-import { ByteReader, ByteWriter, MalformedError } from '../../base/bytes.ts';
+
+import { type ByteReader, ByteWriter, MalformedError } from '../../base/bytes.ts';
 import { MAX_ASSIGNMENT_BYTES, MAX_NODES } from '../../base/limits.ts';
 import type { NodeId } from '../../consensus/paxos/ballot.ts';
 import { asUuid, decodeNodeText, decodeUuid, encodeUuid } from '../../consensus/register/node-id.ts';
-import {
-  encodeEntries,
-  NO_ENTRIES,
-  type RecentEntries,
-  readEntries,
-} from '../../consensus/register/recent-entries.ts';
+import { encodeEntries, NO_ENTRIES, readEntries } from '../../consensus/register/recent-entries.ts';
+import { type BatchNumber, type Counted, NO_ORIGINS, Origins } from '../../consensus/register/state.ts';
+import { HAS_DUE_TIME, HAS_FLOOR, HAS_RECENT } from '../../consensus/register/vote.ts';
 import { NO_ASSIGNMENT } from '../limits/policy.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from '../value.ts';
-import {
-  type AppliedBatch,
-  type BatchNumber,
-  type Counted,
-  type CounterState,
-  deadAt,
-  NO_ORIGINS,
-  Origins,
-  stateOf,
-  zero,
-} from './state.ts';
+import { type AppliedBatch, type CounterState, deadAt, stateOf, zero } from './state.ts';
 
-/** The head is these flags, plus ONE_RECORD times the number of batch records. */
-const [HAS_DUE_TIME, HAS_METADATA, HAS_FLOOR, HAS_RECENT, ONE_RECORD] = [1, 2, 4, 8, 16];
+/** The head is this flag and those of `StateFormat`, plus ONE_RECORD times the number of batch records. */
+const [HAS_METADATA, ONE_RECORD] = [2, 16];
 
 /** A record's tag is these flags. A sum's tag has only IS_UUID. */
 const [IS_UUID, IS_BATCH, HAS_TOTAL_BEFORE, HAS_METADATA_BEFORE, HAS_VERDICTS] = [1, 2, 4, 8, 16];
@@ -123,14 +111,6 @@ function encodeBatch(
   if (hasVerdicts) to.bytes(verdicts);
 }
 
-/** Decodes the output of `encodeState`. Throws a MalformedError for bytes that `skipState` rejects. */
-export function decodeState(encoded: string): CounterState {
-  const from = ByteReader.ofLatin1(encoded);
-  const state = buildState(from);
-  if (!from.isAtEnd) throw new MalformedError('state', `${from.position} bytes`, encoded.length);
-  return state;
-}
-
 /** Decodes the next state. Throws a MalformedError. */
 export function buildState(from: ByteReader): CounterState {
   return readState(from, true);
@@ -141,31 +121,6 @@ export function skipState(from: ByteReader): number {
   const start = from.position;
   readState(from, false);
   return entriesPosition - start;
-}
-
-/** Decodes only the entries of a state. `offset` comes from `skipState`. */
-export function decodeEntries(encoded: string, offset: number): RecentEntries {
-  if ((encoded.charCodeAt(0) & (HAS_FLOOR | HAS_RECENT)) === 0) return NO_ENTRIES;
-  return readEntries(ByteReader.ofLatin1(encoded).seek(offset), true);
-}
-
-/** The `deadAt` of an encoded state. */
-export function dueTimeOf(encoded: string): number | null {
-  if ((encoded.charCodeAt(0) & HAS_DUE_TIME) === 0) return null;
-  // The head and the time are valid naturals. Copying them for a ByteReader would take longer than this.
-  let at = 0;
-  while (encoded.charCodeAt(at) > 0x7f) at += 1;
-  for (let time = 0, scale = 1; ; scale *= 0x80) {
-    at += 1;
-    const byte = encoded.charCodeAt(at);
-    time += (byte & 0x7f) * scale;
-    if (!(byte > 0x7f)) return time;
-  }
-}
-
-/** Whether an encoded state has recent entries. */
-export function hasRecentEntries(encoded: string): boolean {
-  return (encoded.charCodeAt(0) & HAS_RECENT) !== 0;
 }
 
 /** The origins and tags of the records read so far. They are reused, so that validation allocates nothing. */

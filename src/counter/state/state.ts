@@ -1,30 +1,26 @@
 /**
  * The replicated state of a counter, and the two commands that change it (docs/internals/protocol.md, "State machine").
- *
- * The origin of a command is the node that received the requests in it. The state records the last batch of each origin
- * until the origin acknowledges it, and acknowledged batches are ignored. A batch is therefore applied at most once,
- * however often it is sent, forwarded or proposed.
  */
 
 import { MAX_CLOSED_PERIODS, MAX_LIMITS, MAX_LINES, PURGE_DELAY_MS } from '../../base/limits.ts';
 import { compareVotes, type NodeId, type VoteId } from '../../consensus/paxos/ballot.ts';
 import type { Acknowledged } from '../../consensus/paxos/environment.ts';
-import { compareNumbers, type SequenceNumber } from '../../consensus/paxos/message.ts';
+import { compareNumbers } from '../../consensus/paxos/message.ts';
 import { type ClosedTimes, closedFor, currentOf } from '../../consensus/register/closed-time.ts';
+import type { ApplyContext } from '../../consensus/register/machine.ts';
 import { hashName } from '../../consensus/register/name-order.ts';
 import { NO_ENTRIES, type RecentEntries } from '../../consensus/register/recent-entries.ts';
+import {
+  type BatchNumber,
+  counts,
+  NO_ORIGINS,
+  type Origins,
+  type SumBatch,
+} from '../../consensus/register/state.ts';
 import { lacksLine } from '../accounts/account.ts';
 import { keptUntil, NO_EXPIRY } from '../accounts/credits.ts';
 import type { Authored } from '../entries/change.ts';
-import {
-  applyKeyed,
-  isFull,
-  type KeyContext,
-  type Keyed,
-  masked,
-  recorded,
-  VerdictWriter,
-} from '../entries/keys.ts';
+import { applyKeyed, isFull, type Keyed, masked, recorded, VerdictWriter } from '../entries/keys.ts';
 import { CLOCK_SET_BACK_MS, droppedAt, forgottenAt } from '../limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import { withinMaxPeriods } from '../limits/usage.ts';
@@ -65,17 +61,6 @@ export const KEYED_COMMAND_TIMEOUT_MS = 60_000;
 export const MAX_BATCH_VERDICTS_BYTES = 3_000;
 export const MAX_VERDICTS_BYTES = 8_000;
 
-/** Identifies a batch within its origin. One sequence covers all counters. */
-export type BatchNumber = SequenceNumber;
-
-/** Plain increments, added up. A sum can't be rejected, so its origin may acknowledge it with 202 before it is applied. */
-export interface SumBatch {
-  readonly type: 'sum';
-  readonly origin: NodeId;
-  readonly number: BatchNumber;
-  readonly amount: bigint;
-}
-
 /** Operations that are applied in one vote: first all those without a key, in order, and then those with one. */
 export interface OperationBatch {
   readonly type: 'ops';
@@ -95,51 +80,6 @@ export interface OperationBatch {
 }
 
 export type Command = SumBatch | OperationBatch;
-
-/** An origin's last applied sum, and the total just after it. */
-export interface Counted {
-  readonly number: BatchNumber;
-  readonly total: bigint;
-}
-
-/** An immutable map from each origin to its last applied sum. It uses two arrays, which copy faster than a small Map. */
-export class Origins implements Iterable<readonly [NodeId, Counted]> {
-  readonly nodes: readonly NodeId[];
-  readonly counted: readonly Counted[];
-
-  /** `counted[i]` belongs to `nodes[i]`. Each node appears once. */
-  constructor(nodes: readonly NodeId[] = [], counted: readonly Counted[] = []) {
-    this.nodes = nodes;
-    this.counted = counted;
-  }
-
-  get size(): number {
-    return this.nodes.length;
-  }
-
-  get(origin: NodeId): Counted | undefined {
-    const at = this.nodes.indexOf(origin);
-    return at < 0 ? undefined : this.counted[at];
-  }
-
-  /** Returns a copy in which `counted` is the last sum of `origin`. */
-  with(origin: NodeId, counted: Counted): Origins {
-    const at = this.nodes.indexOf(origin);
-    return at < 0
-      ? new Origins([...this.nodes, origin], [...this.counted, counted])
-      : new Origins(this.nodes, this.counted.with(at, counted));
-  }
-
-  forEach(visit: (counted: Counted, origin: NodeId) => void): void {
-    this.counted.forEach((counted, at) => {
-      visit(counted, this.nodes[at] as NodeId);
-    });
-  }
-
-  *[Symbol.iterator](): Generator<readonly [NodeId, Counted]> {
-    for (const [at, counted] of this.counted.entries()) yield [this.nodes[at] as NodeId, counted];
-  }
-}
 
 /** An origin's last applied batch of operations. */
 export interface AppliedBatch {
@@ -167,8 +107,6 @@ export interface CounterState extends SealedValue {
   readonly era: number;
 }
 
-export const NO_ORIGINS = new Origins();
-
 /** Builds every state, so that they all have the same hidden class in V8. */
 export function stateOf(
   { total, exists, ttl, meters, holds, account, sealed }: SealedValue,
@@ -191,12 +129,6 @@ export function withEntries(state: CounterState, entries: RecentEntries): Counte
     : stateOf(state, state.origins, entries, state.batches, state.assignment, state.era);
 }
 
-/** Whether `state` includes the sum with this number from `origin`. */
-export function counts(state: CounterState, origin: NodeId, number: BatchNumber): boolean {
-  const last = state.origins.get(origin);
-  return last !== undefined && compareNumbers(number, last.number) <= 0;
-}
-
 /** Whether `command` can no longer change `state`, because it or a later batch from its origin was applied. */
 export function includes(state: CounterState, command: Command): boolean {
   if (command.type === 'sum') return counts(state, command.origin, command.number);
@@ -205,7 +137,7 @@ export function includes(state: CounterState, command: Command): boolean {
 }
 
 /** Applies `command` at the Unix time `context.now`. Returns `state` itself if it already includes the command. */
-export function apply(state: CounterState, command: Command, context: KeyContext): CounterState {
+export function apply(state: CounterState, command: Command, context: ApplyContext): CounterState {
   if (includes(state, command)) return state;
   const { sealed } = state;
   if (sealed !== undefined) {
@@ -217,26 +149,37 @@ export function apply(state: CounterState, command: Command, context: KeyContext
 }
 
 /** Applies a command that `state` doesn't include, as if it had no sealed periods. */
-export function applyUnsealed(state: CounterState, command: Command, context: KeyContext): CounterState {
+export function applyUnsealed(state: CounterState, command: Command, context: ApplyContext): CounterState {
   let next =
     command.type === 'sum' ? applySum(state, command, context) : applyOperations(state, command, context);
   if (next.meters.length > MAX_CLOSED_PERIODS) next = withoutExcessPeriods(next, context);
   return isTooLarge(next.total) || isTooLarge(state.total) ? withoutLongTotals(next) : next;
 }
 
-function withoutExcessPeriods(state: CounterState, { counter, stored }: KeyContext): CounterState {
+/** What an operator should hear of. */
+export type CounterWarning =
+  /** A proposal drops closed periods, because the counter has too many. */
+  | { readonly type: 'dropped periods'; readonly periods: number }
+  /** A proposal adds a plan's usage to another plan's line, because the period has too many. */
+  | { readonly type: 'shared line'; readonly plan: string };
+
+function report({ counter, stored }: ApplyContext, event: CounterWarning): void {
+  stored.report?.(counter, event);
+}
+
+function withoutExcessPeriods(state: CounterState, context: ApplyContext): CounterState {
   const value = withinMaxPeriods(state);
   if (value === state) return state;
   const dropped = state.meters.length - value.meters.length;
-  if (dropped > 0) stored.droppedPeriods?.(counter, dropped);
+  if (dropped > 0) report(context, { type: 'dropped periods', periods: dropped });
   return stateOf(value, state.origins, state.entries, state.batches, state.assignment, state.era);
 }
 
-function currentValue(state: CounterState, { now, stored }: KeyContext): Value {
+function currentValue(state: CounterState, { now, stored }: ApplyContext): Value {
   return valueAt(closedValue(state, stored.closed, now) ?? valueIn(state), now);
 }
 
-function eraOf(value: Value, { stored }: KeyContext): number {
+function eraOf(value: Value, { stored }: ApplyContext): number {
   return hasTimes(value) ? currentOf(stored.closed).era : 0;
 }
 
@@ -256,7 +199,7 @@ export function closedValue(state: CounterState, closed: ClosedTimes, now: numbe
 function applySum(
   state: CounterState,
   { origin, number, amount }: SumBatch,
-  context: KeyContext,
+  context: ApplyContext,
 ): CounterState {
   const time = context.now;
   const { total: before, ttl, meters, holds, account } = currentValue(state, context);
@@ -297,7 +240,7 @@ function skipped(state: CounterState, { origin, number }: OperationBatch, time: 
   return stateOf(state, state.origins, state.entries, withBatch(state, record), state.assignment, state.era);
 }
 
-function applyOperations(state: CounterState, batch: OperationBatch, context: KeyContext): CounterState {
+function applyOperations(state: CounterState, batch: OperationBatch, context: ApplyContext): CounterState {
   const { origin, number, operations } = batch;
   const time = context.now;
   let { entries, assignment } = state;
@@ -335,11 +278,11 @@ function applyOperations(state: CounterState, batch: OperationBatch, context: Ke
 function reportSharedLine(
   { meters }: Value,
   { operations, keyed }: OperationBatch,
-  context: KeyContext,
+  context: ApplyContext,
 ): void {
   if (!meters.some(({ ledger }) => ledger?.lines.length === MAX_LINES)) return;
   const billing = [...operations, ...keyed].map((one) => boundsIn(one)?.terms?.billing).find(Boolean);
-  if (billing && lacksLine(meters, billing)) context.stored.sharedLine?.(context.counter, billing.plan);
+  if (billing && lacksLine(meters, billing)) report(context, { type: 'shared line', plan: billing.plan });
 }
 
 function withBatch({ batches }: CounterState, applied: AppliedBatch): AppliedBatch[] {
@@ -359,7 +302,7 @@ const verdictWriter = new VerdictWriter();
 function applyKeys(
   initial: Keyed & Pick<CounterState, 'assignment'>,
   batch: OperationBatch,
-  context: KeyContext,
+  context: ApplyContext,
 ) {
   // After a long partition, the entry of an operation that was already applied may have expired.
   const isStale = batch.time + KEYED_COMMAND_TIMEOUT_MS <= Math.max(context.now, context.stored.horizon);
@@ -489,12 +432,8 @@ export function visibleState(state: CounterState, closed: ClosedTimes): CounterS
 
 /** Drops the batch records that their origins have acknowledged. Returns `state` itself if there are none. */
 export function compacted(state: CounterState, acks: Acknowledged): CounterState {
-  let { origins, batches } = state;
-  for (let at = origins.size - 1; at >= 0; at -= 1) {
-    const { nodes, counted } = origins;
-    if (acks.isAcknowledged(nodes[at] as NodeId, (counted[at] as Counted).number))
-      origins = new Origins(nodes.toSpliced(at, 1), counted.toSpliced(at, 1));
-  }
+  const origins = state.origins.compacted(acks);
+  let { batches } = state;
   for (let at = batches.length - 1; at >= 0; at -= 1) {
     const { origin, number } = batches[at] as AppliedBatch;
     if (acks.isAcknowledged(origin, number)) batches = batches.toSpliced(at, 1);

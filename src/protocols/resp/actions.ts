@@ -3,6 +3,7 @@
  */
 
 import { quote } from '../../base/observe/quote.ts';
+import { SEE_RECOVERY } from '../../consensus/membership/results.ts';
 import type { KeyError } from '../../counter/entries/keys.ts';
 import type { Resolved } from '../../counter/limits/policy.ts';
 import { isSupported } from '../../counter/net-effect.ts';
@@ -22,7 +23,7 @@ import type {
 import { type FailureOutcome, outcomeOfFailure } from '../../service/api/outcome.ts';
 import { planUnknown } from '../../service/api/policies.ts';
 import { retryTimeOf, secondsOf } from '../../service/api/quotas.ts';
-import { isolated, SEE_RECOVERY } from '../../service/api/reasons.ts';
+import { isolated } from '../../service/api/reasons.ts';
 import type { Api } from '../../service/api/service.ts';
 import type { Keyspace } from './keyspace.ts';
 import { error, type Work } from './reply.ts';

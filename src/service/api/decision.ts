@@ -1,4 +1,5 @@
 /** The check of a gateway's end user against a limit. `/gateway` and Envoy's rate limit service only translate its decision. */
+
 import { randomUUID } from 'node:crypto';
 import { DEFAULT_HOLD_TTL_MS, JOB_RETENTION_MS } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';

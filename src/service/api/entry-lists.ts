@@ -1,15 +1,15 @@
 import { MAX_CONCURRENT_LISTS, ticks } from '../../base/limits.ts';
 import type { Engine } from '../../consensus/engine/engine.ts';
-import type { CoreReply } from '../../consensus/engine/requests.ts';
 import { compareVotes, higherVote, type Vote, type VoteId } from '../../consensus/paxos/ballot.ts';
 import { effectiveVote } from '../../consensus/paxos/learner.ts';
 import { compareNames } from '../../consensus/register/name-order.ts';
 import { type EntryRow, rowsAbove } from '../../consensus/register/recent-entries.ts';
-import { counterVote } from '../../consensus/register/vote.ts';
 import { type Content, decodeContent, NAMESPACES, unlessMalformed } from '../../counter/entries/entry.ts';
 import { groupOf } from '../../counter/holds/holds.ts';
+import { counterVote } from '../../counter/machine.ts';
 import { type CounterState, type CounterTypes, zero } from '../../counter/state/state.ts';
 import { type Value, visibleValue } from '../../counter/value.ts';
+import type { CounterCoreReply } from './replies.ts';
 
 /** Rows that all lists together read in one turn. */
 export const SCAN_ROWS_PER_TURN = 256;
@@ -35,8 +35,8 @@ export interface EntryList {
   readonly next: string | null;
 }
 
-export type PageDone = (reply: EntryList | CoreReply) => void;
-type CoreRead = Extract<CoreReply, { readonly type: 'read' }>;
+export type PageDone = (reply: EntryList | CounterCoreReply) => void;
+type CoreRead = Extract<CounterCoreReply, { readonly type: 'read' }>;
 type Chosen = Vote<CounterState> | null;
 
 /**
@@ -91,7 +91,7 @@ export class EntryLists {
     for (const scan of this.#scans.keys()) this.#end(scan, { type: 'failed', error });
   }
 
-  #end(scan: Scan, reply: EntryList | CoreReply): void {
+  #end(scan: Scan, reply: EntryList | CounterCoreReply): void {
     const done = this.#scans.get(scan);
     this.#scans.delete(scan);
     scan.unfollow();
@@ -161,7 +161,7 @@ class Scan {
 
   #latestVote(): Chosen {
     const { counters, shared } = this.#engine;
-    const chosen = counters.chosen(this.#range.counter);
+    const chosen = counters.chosen(this.#range.counter) as Chosen;
     const own = effectiveVote<CounterTypes>({ zero, vote: counterVote }, chosen, shared.commitPoint);
     return compareVotes(own, this.#read.vote) > 0 ? own : this.#read.vote;
   }

@@ -5,7 +5,7 @@ import type { EntryRow } from '../../consensus/register/recent-entries.ts';
 import type { Snapshots, SurveyReply } from '../../consensus/sync/snapshots.ts';
 import { isUnfinished, unfinishedHold } from '../../counter/entries/entry.ts';
 import { groupOf } from '../../counter/holds/holds.ts';
-import { zero } from '../../counter/state/state.ts';
+import { stateIn } from '../../counter/machine.ts';
 
 /** The minimum time between the surveys that let a node raise the horizon. It normally needs one per minute. */
 const HORIZON_RETRY_TICKS = ticks(500);
@@ -90,6 +90,6 @@ export class Horizon {
     const { environment, shared, counters } = this.#engine;
     if (expiresAt > environment.horizon || compareVotes(stamp, shared.commitPoint) > 0) return false;
     const hold = unfinishedHold(content);
-    return hold === null || groupOf(counters.chosen(counter)?.state ?? zero, hold) === null;
+    return hold === null || groupOf(stateIn(counters.chosen(counter)), hold) === null;
   }
 }

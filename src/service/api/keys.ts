@@ -3,8 +3,9 @@
 import { hash } from 'node:crypto';
 import { ByteWriter } from '../../base/bytes.ts';
 import { MAX_SEQUENCE_LEAD_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../base/limits.ts';
+import { ID_LENGTH } from '../../consensus/register/recent-entries.ts';
 import { DIGEST_LENGTH } from '../../counter/entries/digest.ts';
-import { ID_LENGTH, type Key, NAMESPACES } from '../../counter/entries/entry.ts';
+import { type Key, NAMESPACES } from '../../counter/entries/entry.ts';
 import {
   type AnyOperation,
   encodeOperation,

@@ -1,15 +1,11 @@
 /** Translates the core's replies into results, with error messages for clients. */
 
-import { explain } from '../../base/observe/explain.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
-import type { CoreReply } from '../../consensus/engine/requests.ts';
+import { SEE_RECOVERY, storeFailed } from '../../consensus/membership/results.ts';
 import type { NodeId } from '../../consensus/paxos/ballot.ts';
 import { zero } from '../../counter/state/state.ts';
 import type { CounterResult, Result, Unavailable } from './execute.ts';
-
-/** Appended to every error about a missing majority. */
-export const SEE_RECOVERY =
-  'if a majority is permanently lost, see docs/backup.md#recover-from-a-lost-majority';
+import type { CounterCoreReply } from './replies.ts';
 
 export interface Reasons {
   /** Messages name nodes by address, because that is how operators know them. */
@@ -29,9 +25,6 @@ export const KEY_AHEAD_WITHOUT_TIME =
 export const PERIOD_ENDED =
   'the calendar periods that the receiving node computed had ended when the request was applied: check the clocks';
 
-export const RESTORING =
-  'the cluster is being restored from a backup, and serves no client until `quorate restore` has finished';
-
 export const OVERLOADED = overloaded('this node is overloaded; retry later');
 
 export const COUNTER_OVERLOADED: Unavailable = {
@@ -40,7 +33,7 @@ export const COUNTER_OVERLOADED: Unavailable = {
 };
 
 /** Failures get a message for the client. Successful writes pass through. */
-export function resultOf(reply: CoreReply, { addressOf, doubts, rejection }: Reasons): CounterResult {
+export function resultOf(reply: CounterCoreReply, { addressOf, doubts, rejection }: Reasons): CounterResult {
   switch (reply.type) {
     case 'applied':
       // A rejection would promise that no attempt with this key counts.
@@ -88,7 +81,7 @@ export function resultOf(reply: CoreReply, { addressOf, doubts, rejection }: Rea
 }
 
 /** `resultOf` for a request that has failed, and can't have an unknown outcome. */
-export function failureOf(reply: CoreReply, reasons: Reasons): Unavailable {
+export function failureOf(reply: CounterCoreReply, reasons: Reasons): Unavailable {
   const result = resultOf(reply, reasons);
   return result.type === 'unavailable' ? result : unavailable('the request was interrupted; retry');
 }
@@ -114,14 +107,6 @@ export function needsEveryNode(
   return unavailable(
     `${request} needs every node; no response from ${unresponsive.map(addressOf).join(', ')}`,
   );
-}
-
-/** Fails the requests in flight when a node replaces its initial member list. */
-export const LIST_CHANGED = new Error('this node has switched to a different member list');
-
-export function storeFailed(error: Error): string {
-  if (error === LIST_CHANGED) return error.message;
-  return `this node's store has failed: ${explain(error)}`;
 }
 
 /** Whether the request changed nothing because its key is new, and the node is full or the key has `mustExist`. */

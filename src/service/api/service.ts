@@ -1,6 +1,12 @@
 /** What a node offers the client protocols besides `execute`: its state, its configuration, scans and watches. */
+
 import type { Address } from '../../consensus/cluster/configuration.ts';
-import type { NodeId } from '../../consensus/paxos/ballot.ts';
+import type {
+  ConfigRequest,
+  ConfigResult,
+  MemberReport,
+  Readiness,
+} from '../../consensus/membership/results.ts';
 import type { ClusterVersion } from '../../consensus/register/version.ts';
 import type { Assignment, Policy } from '../../counter/limits/policy.ts';
 import type { Add } from '../../counter/ops/add.ts';
@@ -28,94 +34,20 @@ export interface Listing {
   readonly records: readonly string[];
 }
 
-export type ConfigResult =
-  /** `note` reports what happened to the nodes in `forget`. */
-  | {
-      readonly type: 'configured';
-      readonly self: Address;
-      readonly changed: boolean;
-      readonly note?: string | undefined;
-    }
-  /** The new membership is committed, but state transfer has not finished. */
-  | { readonly type: 'changing'; readonly reason: string }
-  /**
-   * A different member list is in effect or being applied. Nothing was changed. If `isTransient`, a retry may succeed.
-   */
-  | { readonly type: 'conflict'; readonly reason: string; readonly isTransient?: boolean }
-  /** The list keeps less than a majority of the current nodes, and the request has no epoch. Nothing was changed. */
-  | { readonly type: 'unconfirmed'; readonly reason: string }
-  /** The list has no address of this node, or more than one. Nothing was changed. */
-  | { readonly type: 'unidentified'; readonly reason: string }
-  /** The change may still take effect, or not. */
-  | { readonly type: 'undecided'; readonly reason: string }
-  | Unavailable;
+/** A node's Redis address, if it is reachable and has one. */
+export interface RedisAddress {
+  readonly redis?: Address;
+}
+
+/** The response to GET /config. */
+export interface ConfigReport extends MemberReport {
+  readonly nodes: readonly (MemberReport['nodes'][number] & RedisAddress)[];
+}
 
 export type ConfigFailure = Extract<ConfigResult, { type: 'conflict' | 'undecided' | 'unavailable' }>;
 
 /** Called periodically with the counter's value, even if it hasn't changed. An error ends the watch. */
 export type Watcher = (result: Result<'local read'>) => void;
-
-/** An operator's request for a membership change. */
-export interface ConfigRequest {
-  /** Normalized, distinct and not empty. */
-  readonly addresses: readonly Address[];
-  /** IDs or addresses of removed nodes whose pending increments should be abandoned. */
-  readonly forget: readonly string[];
-  /** Applies the change only in this epoch. Required if less than a majority of the current nodes would remain. */
-  readonly epoch: number | null;
-  /** Creates the cluster from the backup with this SHA-256. Such a request never changes an existing cluster. */
-  readonly backup?: string | undefined;
-  /** The operator's Authorization header, which is passed along if the request is forwarded to another node. */
-  readonly authorization?: string;
-  /** The digest of the policies that a joining node must have. The node that coordinates the change sets it. */
-  readonly policies?: string | undefined;
-}
-
-/** The cluster's members, and each one's progress with the last membership change. */
-export interface ConfigReport {
-  readonly actors: readonly Address[];
-  /** 0 until this node is configured. */
-  readonly epoch: number;
-  /** Set if the cluster was created from a backup: its SHA-256, and whether all of it is in. */
-  readonly restore?: { readonly backup: string; readonly complete: boolean };
-  readonly nodes: readonly {
-    readonly address: Address;
-    readonly id: NodeId;
-    /** The progress of the node's state transfer in this epoch, from 0 to 1. */
-    readonly carriedOver: number;
-    /** When this node's link to that node came up or went down, in ISO 8601. */
-    readonly reachableSince?: string;
-    readonly unreachableSince?: string;
-    /** Why the link is down, if the node is running but the handshake with it is rejected. */
-    readonly rejection?: string;
-    /** The peer that relays this node's messages to that node, because the direct link is down or slow. */
-    readonly via?: Address;
-    /** Set if the node responds much more slowly than a majority does, so that requests don't wait for it. */
-    readonly slow?: true;
-    /** Why the latest DNS lookup of the node's name has failed or is overdue. The node may still be reachable. */
-    readonly lookupError?: string;
-    /** The node's Redis address, if it is reachable and has one. */
-    readonly redis?: Address;
-  }[];
-  readonly leavers: readonly {
-    readonly address: Address;
-    readonly id: NodeId;
-    /** Whether all increments that the node recorded have been committed. */
-    readonly drained: boolean;
-  }[];
-}
-
-export interface Readiness {
-  /** Whether the node can currently serve linearizable requests. */
-  readonly ready: boolean;
-  readonly reason: string;
-  /** Set if there is a more specific cause than `not-ready`. */
-  readonly code?: 'not-configured' | 'node-rejected' | 'restoring';
-  /** With `node-rejected`: the member that rejects this node. */
-  readonly rejectedBy?: Address;
-  /** A node of another cluster that lists this node as a member and has recently tried to connect. */
-  readonly claimedBy?: Address;
-}
 
 export type OverloadScope = 'node' | 'cluster';
 
@@ -183,9 +115,9 @@ export interface NodeService {
   readonly clusterVersion: ClusterVersion;
   /** For how many milliseconds idempotency keys and holds are remembered. A request may ask for less. */
   readonly keyRetention: number;
-  /** The round trip to the farthest peer in milliseconds, rounded down to 10. It is 0 within a data center. */
+  /** See `Core.farthest`. */
   readonly farthest: number;
-  /** The milliseconds that the distances between the nodes can make a request take, including unmeasured ones to new voters. */
+  /** See `Core.minTimeout`. */
   readonly minTimeout: number;
   /** The number of nodes that are certain to have stored each acknowledged write. */
   readonly copies: number;

@@ -5,10 +5,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { REFUNDABLE_RUNS, UNLIMITED } from '../../base/limits.ts';
+import { ID_LENGTH } from '../../consensus/register/recent-entries.ts';
 import { NO_EXPIRY } from '../../counter/accounts/credits.ts';
 import { atLeastZero, PAYERS } from '../../counter/accounts/ledger.ts';
 import { ANY_REQUEST } from '../../counter/entries/digest.ts';
-import { ID_LENGTH, NAMESPACES } from '../../counter/entries/entry.ts';
+import { NAMESPACES } from '../../counter/entries/entry.ts';
 import { periodStart, unitIn } from '../../counter/limits/calendar.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../../counter/limits/policy.ts';
 import {

@@ -5,14 +5,16 @@ import { compareVotes, type NodeId } from '../../consensus/paxos/ballot.ts';
 import { openVote } from '../../consensus/paxos/learner.ts';
 import { compareNames } from '../../consensus/register/name-order.ts';
 import { type EntryRow, rowsAbove } from '../../consensus/register/recent-entries.ts';
+import { counts } from '../../consensus/register/state.ts';
 import {
   type CounterRegister,
   entryKey,
   type Snapshot,
   type StoredCounter,
 } from '../../consensus/store/store.ts';
+import { stateIn } from '../../counter/machine.ts';
 import { unsealed } from '../../counter/state/sealed.ts';
-import { type CounterState, closedValue, counts, zero } from '../../counter/state/state.ts';
+import { type CounterState, closedValue } from '../../counter/state/state.ts';
 import { ttlFrom, type Value, valueAt } from '../../counter/value.ts';
 import type { Backup } from '../api/execute.ts';
 import { isShadowName } from '../api/names.ts';
@@ -48,7 +50,7 @@ export function* statesUnder(
   voteOf = (register: CounterRegister) => register.chosen,
 ): Generator<readonly [string, CounterState]> {
   const stateOf = (register: CounterRegister | null) =>
-    closedState((register && voteOf(register))?.state ?? zero, snapshot, 0);
+    closedState(stateIn(register && voteOf(register)), snapshot, 0);
   // A range excludes its start, and the prefix can be a name itself.
   if (prefix !== '') yield [prefix, stateOf(snapshot.register(prefix))];
   for (const [name, { register }] of snapshot.counters(prefix || null)) {
@@ -70,7 +72,7 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRe
   const openVoteOf = (register: CounterRegister) => (self === null ? null : openVote(register, commitPoint));
   const stateOf = (register: CounterRegister | null) =>
     closedState(
-      (register && (openVoteOf(register) ?? register.chosen)?.state) ?? zero,
+      stateIn(register && (openVoteOf(register) ?? register.chosen)),
       snapshot,
       isSynchronized ? now : 0,
     );

@@ -1,3 +1,4 @@
+import type { StoredEntries } from '../../consensus/register/machine.ts';
 import {
   type Entry,
   type EntryRow,
@@ -6,7 +7,7 @@ import {
 } from '../../consensus/register/recent-entries.ts';
 import { entryKey, type Snapshot } from '../../consensus/store/store.ts';
 import { decodeContent, isUnfinished, unfinishedHold } from '../../counter/entries/entry.ts';
-import { applyKeyed, type StoredEntries } from '../../counter/entries/keys.ts';
+import { applyKeyed } from '../../counter/entries/keys.ts';
 import { type CounterState, valueIn } from '../../counter/state/state.ts';
 import { latestValue, type Value, withoutUnfinished } from '../../counter/value.ts';
 import type { PartReply, Send } from '../api/attempt.ts';

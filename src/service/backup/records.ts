@@ -27,6 +27,7 @@ import {
 } from '../../base/limits.ts';
 import { quote } from '../../base/observe/quote.ts';
 import type { EntryRow } from '../../consensus/register/recent-entries.ts';
+import { ID_LENGTH } from '../../consensus/register/recent-entries.ts';
 import { type Account, MAX_STORED_RUNS, NO_EXPIRY } from '../../counter/accounts/credits.ts';
 import { type Ledger, PAYERS } from '../../counter/accounts/ledger.ts';
 import type { Terms } from '../../counter/accounts/terms.ts';
@@ -38,7 +39,6 @@ import {
   decodeContent,
   encodeContent,
   type Hold,
-  ID_LENGTH,
   NAMESPACES,
   type Response,
   STORED_STATUSES,

@@ -23,12 +23,14 @@ import type { CommitReason } from '../../consensus/engine/engine.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../../consensus/paxos/ballot.ts';
 import type { Ack, Acks } from '../../consensus/register/acks.ts';
 import type { EntryRow } from '../../consensus/register/recent-entries.ts';
+import type { BatchNumber, State, SumBatch } from '../../consensus/register/state.ts';
 import type { ClusterVersion } from '../../consensus/register/version.ts';
 import type { CounterRegister, Pending, SharedState } from '../../consensus/store/store.ts';
 import type { KeyError } from '../../counter/entries/keys.ts';
+import { stateIn } from '../../counter/machine.ts';
 import { type BatchedOperation, isResolved } from '../../counter/operation.ts';
 import type { HoldReport } from '../../counter/result.ts';
-import type { BatchNumber, CounterState, SumBatch } from '../../counter/state/state.ts';
+import type { CounterState } from '../../counter/state/state.ts';
 
 /** Records events, adding the node, its incarnation, a sequence number and the Lamport clock. */
 export interface Tracer {
@@ -322,8 +324,8 @@ export function idText({ ballot, slot }: VoteId): string {
   return `${ballotText(ballot)}/${slot}`;
 }
 
-export function voteText(vote: Vote<CounterState>): string {
-  return `${idText(vote)}#${digest(vote.state)}`;
+export function voteText(vote: Vote<State>): string {
+  return `${idText(vote)}#${digest(stateIn(vote))}`;
 }
 
 export function numberText({ incarnation, sequence }: BatchNumber): string {

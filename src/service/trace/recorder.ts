@@ -7,6 +7,7 @@ import { EMPTY_REGISTER, type RoundId } from '../../consensus/paxos/message.ts';
 import { type Acks, NO_ACKS } from '../../consensus/register/acks.ts';
 import type { CounterEffect } from '../../consensus/register/counter.ts';
 import type { EntryRow, RecentEntries } from '../../consensus/register/recent-entries.ts';
+import { ID_LENGTH } from '../../consensus/register/recent-entries.ts';
 import {
   type Chosen,
   type CounterRegister,
@@ -18,7 +19,6 @@ import {
   wrapStore,
 } from '../../consensus/store/store.ts';
 import type { OperationReply } from '../../counter/batching/operation-batcher.ts';
-import { ID_LENGTH } from '../../counter/entries/entry.ts';
 import type { Command } from '../../counter/state/state.ts';
 import {
   acksText,
@@ -275,7 +275,7 @@ export class TraceRecorder implements EngineTracer {
         if (!isToSelf) note({ event: 'learn', to, vote: voteText(message.chosen) });
         break;
       case 'submit':
-        this.#submitted(to, message.command, traceInfo?.type === 'submit', note);
+        this.#submitted(to, message.command as Command, traceInfo?.type === 'submit', note);
         break;
       case 'read':
         if (traceInfo?.type !== 'read' || message.round === this.#lastRound) break;
@@ -396,7 +396,7 @@ export class TraceRecorder implements EngineTracer {
       case 'key error':
       case 'operation unknown':
       case 'operation rejected':
-        note(operationAnswered(reply));
+        note(operationAnswered(reply as OperationReply));
         break;
       case 'read':
       case 'no majority': {

@@ -2,11 +2,18 @@
  * Writes until the disk is full, then prints JSON with the last acknowledged number, the error, the result of one more
  * write, and the data that is still readable. The second argument is the size of the journal.
  */
+
 import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
+import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { chosen, counterWrite, deletion, persist, writeOf } from '../samples.ts';
 
 const [directory = '', journalBytes] = process.argv.slice(2);
-const store = await openLmdbStore({ directory, durability: 'disk', journalBytes: Number(journalBytes) });
+const store = await openLmdbStore({
+  machine: COUNTER_MACHINE,
+  directory,
+  durability: 'disk',
+  journalBytes: Number(journalBytes),
+});
 
 async function fill(number: number): Promise<void> {
   const large = Array.from({ length: 20 }, (_, at) =>

@@ -1,11 +1,14 @@
 /** Writes increasing numbers to three counters at once, replaces a fourth with a new one, and prints each number once it is acknowledged. */
+
 import { writeSync } from 'node:fs';
 import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import type { Durability } from '../../../../src/consensus/store/store.ts';
+import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { chosen, counterWrite, deletion, pending, persist, sharedAt } from '../samples.ts';
 
 const [directory = '', durability = 'disk', journalBytes = '', last = 'Infinity'] = process.argv.slice(2);
 const store = await openLmdbStore({
+  machine: COUNTER_MACHINE,
   directory,
   durability: durability as Durability,
   journalBytes: Number(journalBytes),

@@ -1,10 +1,9 @@
 import test, { type ExecutionContext } from 'ava';
 import { MalformedError } from '../../../../src/base/bytes.ts';
 import { MAX_COMMAND_BYTES } from '../../../../src/base/limits.ts';
-import type { ScriptMessage } from '../../../../src/consensus/cluster/messages.ts';
+import type { ApplicationMessage } from '../../../../src/consensus/cluster/messages.ts';
 import { HEADER_BYTES } from '../../../../src/consensus/codec/frame.ts';
-import { decodeFrame, scriptFrame } from '../../../../src/consensus/codec/messages.ts';
-import { byName } from '../../../../src/consensus/codec/node-table.ts';
+import { applicationFrame, decodeFrame } from '../../../../src/consensus/codec/messages.ts';
 import {
   SCRIPT_MESSAGES_PER_SECOND,
   SCRIPT_SYNC_BYTES,
@@ -15,15 +14,44 @@ import {
   SCRIPT_CACHE_BYTES,
   SCRIPT_OVERHEAD_BYTES,
 } from '../../../../src/protocols/resp/scripts/fair-lru.ts';
+import type { ScriptMessage } from '../../../../src/protocols/resp/scripts/peer-messages.ts';
+import {
+  decodeScriptMessage,
+  encodeScriptMessage,
+} from '../../../../src/protocols/resp/scripts/peer-messages.ts';
 import { ScriptMetrics } from '../../../../src/service/statistics/metrics.ts';
+import { BY_NAME } from '../../../consensus/codec/numbered.ts';
 import { IGNORING } from '../../../consensus/transport/messages.ts';
 
 const CAPACITY = SCRIPT_CACHE_BYTES / SCRIPT_OVERHEAD_BYTES;
 const MINE = scriptOf('return "\0\xff"');
 
 function throughCodec(message: ScriptMessage, script: (decoded: ScriptMessage) => void): void {
-  decodeFrame(scriptFrame(message).subarray(HEADER_BYTES), byName, { ...IGNORING, script });
+  const frame = applicationFrame(encodeScriptMessage(message));
+  const application = (received: ApplicationMessage) => script(decodeScriptMessage(received));
+  decodeFrame(frame.subarray(HEADER_BYTES), BY_NAME, { ...IGNORING, application });
 }
+
+test('the messages have the bytes that 2.0.0 sends', (t) => {
+  const frames: Record<string, ScriptMessage> = {
+    '000000112f010872657475726e20310473686f7001': {
+      type: 'storeScript',
+      request: 1,
+      source: 'return 1',
+      token: 'shop',
+      isReferenced: true,
+    },
+    [`0000002a3002${'61'.repeat(40)}`]: { type: 'fetchScript', request: 2, sha: 'a'.repeat(40) },
+    '000000023103': { type: 'flushScripts', request: 3 },
+    '0000000c3204010872657475726e2031': { type: 'scriptReply', request: 4, source: 'return 1' },
+    '00000003320500': { type: 'scriptReply', request: 5, source: null },
+  };
+  t.plan(10);
+  for (const [hex, message] of Object.entries(frames)) {
+    t.is(applicationFrame(encodeScriptMessage(message)).toString('hex'), hex);
+    throughCodec(message, (decoded) => t.deepEqual(decoded, message));
+  }
+});
 
 /** Three caches whose messages arrive at once. Time stands still unless the test changes `clock`. */
 function cluster(t: ExecutionContext) {

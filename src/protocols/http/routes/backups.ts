@@ -11,9 +11,10 @@ import {
 } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
 import { backupSchema } from '../../../consensus/codec/configuration.ts';
+import { RESTORING } from '../../../consensus/membership/results.ts';
 import { tokenOf } from '../../../service/api/audit.ts';
 import type { Result } from '../../../service/api/execute.ts';
-import { OVERLOADED, RESTORING, unavailable } from '../../../service/api/reasons.ts';
+import { OVERLOADED, unavailable } from '../../../service/api/reasons.ts';
 import type { Api, NodeService } from '../../../service/api/service.ts';
 import { writeBackup } from '../../../service/backup/file.ts';
 import {

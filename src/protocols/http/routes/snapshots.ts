@@ -1,4 +1,5 @@
 /** What the routes that stream from a snapshot share. */
+
 import type { ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import type { Context } from 'koa';

@@ -3,9 +3,10 @@
 import { performance } from 'node:perf_hooks';
 import { BUILD } from '../../../base/observe/build.ts';
 import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../../../base/observe/prometheus.ts';
+import type { Readiness } from '../../../consensus/membership/results.ts';
 import { releaseOf } from '../../../consensus/register/version.ts';
 import type { Policy } from '../../../counter/limits/policy.ts';
-import type { NodeService, Readiness } from '../../../service/api/service.ts';
+import type { NodeService } from '../../../service/api/service.ts';
 import type { Metrics, ProtocolMetrics } from '../../../service/statistics/metrics.ts';
 import { nodeDocs } from '../openapi/node.ts';
 import { fileResponse, type HttpResponse, problem } from '../response.ts';

@@ -3,12 +3,13 @@
  * share their scripts: they push new ones, push those in use when a link comes up, and ask each other after a miss. All of
  * that is best effort, and none of it is persistent.
  */
+
 import { hash } from 'node:crypto';
 import { RETRY_ROUND_TRIPS } from '../../../base/limits.ts';
-import type { ScriptMessage } from '../../../consensus/cluster/messages.ts';
 import type { NodeId } from '../../../consensus/paxos/ballot.ts';
 import type { ScriptMetrics } from '../../../service/statistics/metrics.ts';
 import { FairLru, SCRIPT_OVERHEAD_BYTES } from './fair-lru.ts';
+import type { ScriptMessage } from './peer-messages.ts';
 import type { Script } from './round.ts';
 
 /** The recently used scripts that a node sends to a peer when their link comes up, including their overhead. */

@@ -1,0 +1,38 @@
+/** Keeps a node with other policies out of a cluster that bills. */
+import * as z from 'zod';
+import { MAX_DASHBOARD_RESPONSE_BYTES } from '../../base/limits.ts';
+import type { Address } from '../../consensus/cluster/configuration.ts';
+import { tryParseJson } from '../../consensus/codec/configuration.ts';
+import { type ConfigResult, conflict, unavailable } from '../../consensus/membership/results.ts';
+import type { Links } from '../../consensus/transport/links.ts';
+
+const policyStatus = z.object({ policies: z.string().nullable() });
+
+/**
+ * A new node has no earlier policies and no counters, so it accepts a file that the members reject because usage would go
+ * unbilled. Returns null if the node at `address` has the policies with the digest `policies`. `authorization` is the
+ * operator's Authorization header.
+ */
+export async function comparePolicies(
+  links: Pick<Links, 'requestPeer'>,
+  address: Address,
+  policies: string,
+  authorization: string | undefined,
+): Promise<ConfigResult | null> {
+  const request = { authorization, accept: 'application/json', maxBytes: MAX_DASHBOARD_RESPONSE_BYTES };
+  const response = await links.requestPeer(address, '/status', request);
+  if (response?.status === 401)
+    return conflict(
+      `${address} rejected this request's token when it was asked for its policies: give it the same token file as the other nodes; nothing was changed`,
+    );
+  const status = tryParseJson(policyStatus, response?.body);
+  if (status === null) {
+    const cause = response === null ? 'did not respond' : `returned ${response.status}`;
+    return unavailable(`${address} ${cause} when it was asked for its policies; nothing was changed`);
+  }
+  if (status.policies === policies) return null;
+  return conflict(
+    `${address} has other policies (${status.policies ?? 'none'}) than the cluster (${policies}), so its writes could go unbilled: ` +
+      'give it the same policy file, and check with `quorate status` that the members have accepted theirs; nothing was changed',
+  );
+}
