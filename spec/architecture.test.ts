@@ -15,7 +15,7 @@ const PARTS = [
   ...['consensus/core', 'consensus/membership', 'consensus/sync', 'consensus/engine', 'consensus/transport'],
   ...['consensus/store', 'consensus/codec', 'consensus/cluster', 'consensus/register', 'consensus/paxos'],
   ...['base/security', 'base/overload', 'base/net', 'base/runtime', 'base/observe'],
-  ...['base/bytes', 'base/error-codes', 'base/limits'],
+  ...['base/assert', 'base/bytes', 'base/error-codes', 'base/limits'],
   'client',
 ];
 
@@ -30,6 +30,7 @@ const PURE = [
   'consensus/cluster',
   'consensus/register',
   'consensus/paxos',
+  'base/assert',
   'base/bytes',
   'base/limits',
 ];

@@ -105,7 +105,7 @@ export const COUNTERS_MUTANTS: readonly Mutant[] = [
     breaks: 'Operations',
     file: 'consensus/paxos/proposer.ts',
     from: 'if (state === base && open === null && !needsVote) {',
-    to: 'if (chosen !== null && state !== base && state.total === base.total) return this.#announce(machine.vote(chosen.ballot, chosen.slot, state), NONE);\n    if (state === base && open === null && !needsVote) {',
+    to: 'if (chosen !== null && state !== base && state.total === base.total) return this.#announce(machine.vote(chosen.ballot, chosen.slot, state), []);\n    if (state === base && open === null && !needsVote) {',
   },
   {
     name: 'a read ignores pending increments',

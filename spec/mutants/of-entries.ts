@@ -62,8 +62,8 @@ const MECHANISM: readonly Mutant[] = [
     name: 'an eviction does not raise the entry floor',
     breaks: 'Entries, 3',
     file: 'consensus/register/recent-entries.ts',
-    from: 'floor: higherVote(floor, (runs[last] as Run).stamp) }',
-    to: 'floor }',
+    from: "higherVote(floor, present(runs[last], 'an evicted run').stamp)",
+    to: 'floor',
   },
   {
     name: 'a lookup misses the rows that are being flushed',

@@ -98,7 +98,7 @@ export const MEMBERS_MUTANTS: readonly Mutant[] = inSimulation('changes', [
   {
     name: 'batches from departing nodes are rejected',
     breaks: 'Membership changes: origins',
-    file: 'consensus/paxos/proposer.ts',
+    file: 'consensus/paxos/backlog.ts',
     from: ' || environment.leavers.includes(origin);',
     to: ';',
   },

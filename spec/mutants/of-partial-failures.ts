@@ -41,8 +41,8 @@ export const PARTIAL_MUTANTS: readonly Mutant[] = inSimulation('partial', [
     name: 'a degraded node takes counters with its own ballots',
     breaks: 'Partial failures, 7',
     file: 'consensus/paxos/proposer.ts',
-    from: 'if (deputy !== null) this',
-    to: 'if (false) this',
+    from: 'if (deputy === null)',
+    to: 'if (true)',
   },
   {
     name: "a degraded node's queued ballots are not made obsolete",
@@ -192,9 +192,9 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a queued accept is sent again',
     breaks: 'Timeouts, 8',
-    file: 'consensus/paxos/proposer.ts',
-    from: 'this.#wakeAt + queuing',
-    to: 'this.#wakeAt',
+    file: 'consensus/paxos/broadcast.ts',
+    from: 'this.canHedge ? 0 : this.#context.environment.queuing',
+    to: '0',
     test: ['simulation/backlog.test.ts', 'busy origin and other:'],
   },
   {

@@ -3,7 +3,6 @@ import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 const IF_UNCHANGED = 'counter/ops/if-unchanged.ts';
 const NET_EFFECT = 'counter/net-effect.ts';
 const BATCHER = 'counter/batching/operation-batcher.ts';
-const PROPOSER = 'consensus/paxos/proposer.ts';
 const RUNNER = 'protocols/resp/scripts/runner.ts';
 
 /** Rules of docs/internals/protocol.md, "Scripts". */
@@ -53,16 +52,16 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
   {
     name: 'a conflict reserves no vote',
     breaks: 'Scripts, 5',
-    file: PROPOSER,
+    file: 'consensus/paxos/reservation.ts',
     from: 'machine.conflicts(state, command, time)',
     to: 'false',
   },
   {
     name: 'the proposer does not apply a retry first',
     breaks: 'Scripts, 5',
-    file: PROPOSER,
-    from: 'this.#commands = [command, ...this.#commands.filter((other) => !machine.isSameLane(command, other))];',
-    to: '',
+    file: 'consensus/paxos/backlog.ts',
+    from: '[command, ...commands.filter((other) => !machine.isSameLane(command, other))];',
+    to: 'at < 0 ? [...commands, command] : commands.with(at, command);',
   },
   {
     name: 'the origin does not wait for a retry',
@@ -88,15 +87,15 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
   {
     name: 'a vote rejects all conflicting batches',
     breaks: 'Scripts, 6',
-    file: PROPOSER,
-    from: 'if (this.#reservation !== null) continue;\n          this.#reservation =',
-    to: 'this.#reservation ??=',
+    file: 'consensus/paxos/backlog.ts',
+    from: 'if (this.reservation !== null) return false;',
+    to: 'if (this.reservation !== null) return true;',
   },
   {
     name: "the proposer's reservation never expires",
     breaks: 'Scripts, 7',
-    file: PROPOSER,
-    from: 'environment.now + environment.reservation(machine.origin(reserved.conflict));',
+    file: 'consensus/paxos/reservation.ts',
+    from: 'environment.now + environment.reservation(machine.origin(this.#conflict));',
     to: 'Infinity;',
   },
   {

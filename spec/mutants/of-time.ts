@@ -40,7 +40,7 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'a proposer applies windows with a clock that is not synchronized',
     breaks: 'Time, 6',
-    file: 'consensus/paxos/proposer.ts',
+    file: 'consensus/paxos/backlog.ts',
     from: '!environment.isSynchronized || ',
     to: '',
   },
@@ -77,7 +77,7 @@ export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'a proposer does not wait while it is behind the closed time',
     breaks: 'Closed time, 3',
-    file: 'consensus/paxos/proposer.ts',
+    file: 'consensus/paxos/backlog.ts',
     from: ' || time < environment.closedTime',
     to: '',
     simulation: 'policies',

@@ -1,3 +1,4 @@
+import { present } from '../base/assert.ts';
 import { TICK_MS, ticks } from '../base/limits.ts';
 import { type Address, type NodeChange, viewOf } from './cluster/configuration.ts';
 import { NodeEnvironment, type NodeEnvironmentOptions } from './cluster/environment.ts';
@@ -601,7 +602,7 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
         engine.caught(error);
       }
     }
-    done(rejection ?? { type: 'failed', error: engine.failure as Error });
+    done(rejection ?? { type: 'failed', error: present(engine.failure, "the store's failure") });
     return null;
   }
 

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { flushCompileCache, getCompileCacheDir } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
+import { onAssertionFailure } from '../../base/assert.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { drainStdio } from '../../base/observe/stdio.ts';
@@ -56,7 +57,11 @@ export async function runNode(settings: Settings): Promise<Log> {
   flushCompileCache();
   await shedTypeStripper();
   const log = createLog(settings.logLevel, { id: settings.id });
-  // Exit on a violated invariant, because anything the node did next could be wrong.
+  // Anything that the node did after either of these could be wrong, so it doesn't even flush.
+  onAssertionFailure(({ message, stack }) => {
+    log('error', 'assertion failed', { reason: message, stack, advice: BUG_ADVICE });
+    process.exit(76);
+  });
   process.on('uncaughtException', (error) => {
     log('error', 'internal error', { reason: explain(error), stack: error.stack, advice: BUG_ADVICE });
     process.exit(70);

@@ -1,5 +1,6 @@
 /** This node as a member of its cluster: its store, its links and, once it is configured, its core. */
 
+import { onAssertionFailure } from '../../base/assert.ts';
 import { ticks } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
@@ -111,6 +112,8 @@ export class ClusterNode {
   /** What each node has announced in its latest hello. */
   readonly #redisAddresses = new Map<NodeId, RedisAddress>();
   readonly #peerLog: Log;
+  /** This stops a node that shares its process with an application. Any other exits first. */
+  readonly #ignoreAssertions = onAssertionFailure((failure) => this.halt(failure));
 
   constructor(options: ClusterNodeOptions) {
     this.#options = options;
@@ -321,8 +324,8 @@ export class ClusterNode {
     return error;
   }
 
-  /** Takes this node out of service, because a reader has found damage in its store. */
-  storeDamaged(error: Error): void {
+  /** Takes this node out of service at once, because a reader has found damage in its store, or an assertion has failed. */
+  halt(error: Error): void {
     if (this.#failure !== null) return;
     this.#core?.abandon(error);
     this.#fail(error);
@@ -340,6 +343,7 @@ export class ClusterNode {
     const core = this.#core;
     if (core !== null) await new Promise<void>((resolve) => core.settle(resolve));
     this.#hasSettled = true;
+    this.#ignoreAssertions();
     this.#endTrace();
   }
 

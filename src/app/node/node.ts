@@ -135,7 +135,7 @@ export async function startNode(
     createLinks: (listener) =>
       new Links({ ...linkOptions, id: store.identity, listener, gauges: gaugesOf(() => service) }),
   });
-  void damaged.then((error) => service.node.storeDamaged(error));
+  void damaged.then((error) => service.node.halt(error));
   const abandon = (error: unknown) => abandonStart(service, store, error);
   const policyFile = await applyPolicies(service, store, !isEmbedded).catch(abandon);
   metrics.files = { policies: policyFile, tokens: tokenFile, credentials: security.isEnabled && credentials };
@@ -288,7 +288,7 @@ function startTimers(
     try {
       scrubber.step();
     } catch (error) {
-      service.node.storeDamaged(error as Error);
+      service.node.halt(error as Error);
     }
   };
   return [

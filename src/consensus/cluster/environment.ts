@@ -25,7 +25,7 @@ import {
   withVersion,
 } from '../register/acks.ts';
 import { type ClosedTime, type ClosedTimes, currentOf } from '../register/closed-time.ts';
-import { assertOwnBatch, type Minority, type OriginEnvironment } from '../register/delivery.ts';
+import { checkOwnBatch, type Minority, type OriginEnvironment } from '../register/delivery.ts';
 import type { BatchNumber } from '../register/state.ts';
 import type { ClusterVersion } from '../register/version.ts';
 import type { ClusterTime } from './clocks.ts';
@@ -393,7 +393,7 @@ export class NodeEnvironment implements OriginEnvironment {
   /** Merges a peer's ack numbers. Throws StolenIdentity if they cover a batch that this node has not sent yet. */
   receiveAcks(received: Acks): void {
     const own = ackOf(received, this.self);
-    if (own !== null) assertOwnBatch(this, { incarnation: own.incarnation, sequence: own.sequence - 1 });
+    if (own !== null) checkOwnBatch(this, { incarnation: own.incarnation, sequence: own.sequence - 1 });
     const { origins, horizon, floor, closed, version } = received;
     const present =
       this.gone.length === 0 ? origins : origins.filter(({ origin }) => !this.gone.includes(origin));

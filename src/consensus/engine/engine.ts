@@ -1,3 +1,4 @@
+import { present } from '../../base/assert.ts';
 import { DEFAULT_MAX_ENTRIES, ticks } from '../../base/limits.ts';
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { CounterMessage, PeerMessage, Transport } from '../cluster/messages.ts';
@@ -313,7 +314,7 @@ export class Engine {
     const checks = Math.max(MIN_TIMEOUT_CHECKS, Math.ceil(inFlight.length / MAX_TIMEOUT_DELAY_TICKS));
     for (let left = Math.min(inFlight.length, checks); left > 0; left -= 1) {
       this.#checked = (this.#checked + 1) % inFlight.length;
-      const loaded = inFlight[this.#checked] as LoadedCounter;
+      const loaded = present(inFlight[this.#checked], 'a counter in flight');
       if ((loaded.counter.alarm ?? Infinity) > now) continue;
       loaded.counter.tick();
       this.stepped(loaded);
@@ -354,7 +355,7 @@ export class Engine {
     const { protocols } = this.#options;
     this.#inputs = 0;
     while (this.#unaware.length > 0 && this.#inputs < this.#budget) {
-      const loaded = this.#unaware.pop() as LoadedCounter;
+      const loaded = present(this.#unaware.pop(), 'a counter to notify');
       if (loaded.index < 0 && !loaded.isTouched) continue;
       loaded.counter.liveness();
       this.stepped(loaded);
@@ -369,8 +370,8 @@ export class Engine {
   #readInbox(): void {
     const { protocols } = this.#options;
     while (this.#backlog > 0 && this.#inputs < this.#budget && !protocols.isPaused()) {
-      const frame = this.#inbox[0] as ReceivedFrame;
-      const message = frame.messages[frame.next] as PeerMessage;
+      const frame = present(this.#inbox[0], 'a frame of the backlog');
+      const message = present(frame.messages[frame.next], 'the next message of a frame');
       frame.next += 1;
       this.#backlog -= 1;
       if (frame.next === frame.messages.length) this.#inbox.shift();
@@ -404,8 +405,9 @@ export class Engine {
       this.tracing?.stepped(loaded);
       for (let effect = effects.shift(); effect !== null; effect = effects.shift())
         this.#execute(loaded, effect);
-      if (this.#loopback.isEmpty) return;
-      loaded.counter.receive(this.environment.self, this.#loopback.shift() as CounterMessage);
+      const message = this.#loopback.shift();
+      if (message === null) return;
+      loaded.counter.receive(this.environment.self, message);
     }
   }
 

@@ -1,3 +1,4 @@
+import { present } from '../../base/assert.ts';
 import { LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS, SLOW_DISK_TICKS } from '../../base/limits.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { higherVote, type VoteId } from '../paxos/ballot.ts';
@@ -149,7 +150,9 @@ export class GroupCommit {
 
   /** Applies the purge in flight to a counter that was just loaded, and keeps it in memory until that is durable. */
   adopt(loaded: LoadedCounter): void {
-    const flush = this.#next.purged.delete(loaded.name) ? this.#next : (this.#running as Flush);
+    const flush = this.#next.purged.delete(loaded.name)
+      ? this.#next
+      : present(this.#running, 'the flush of a purge');
     if (flush !== this.#next) flush.adopted.push(loaded);
     loaded.counter.register = EMPTY_REGISTER;
     loaded.writtenBy = flush.number;
@@ -262,8 +265,9 @@ export class GroupCommit {
     const { highestChosen } = this;
     store.write(write, (error) => {
       if (error === null) {
-        for (let at = 0; at < written.length; at += 1)
-          (written[at] as LoadedCounter).counter.durable = (counters[at] as RegisterWrite).register;
+        written.forEach(({ counter }, at) => {
+          counter.durable = present(counters[at], 'the write of a counter').register;
+        });
         for (const { counter } of flush.adopted) counter.durable = EMPTY_REGISTER;
         for (const [at, { counter }] of recorded.entries())
           counter.durablePending = allPending[at]?.pending ?? null;

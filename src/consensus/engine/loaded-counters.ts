@@ -1,3 +1,4 @@
+import { assert, present } from '../../base/assert.ts';
 import { Counter, type CounterContext } from '../register/counter.ts';
 import { compareNames } from '../register/name-order.ts';
 import { type Named, NameTable } from '../store/name-table.ts';
@@ -96,13 +97,14 @@ export class LoadedCounters {
 
   /** Gives up one of the counter's `pins`. */
   unpin(loaded: LoadedCounter): void {
+    assert(loaded.pins > 0, 'a counter is unpinned only as often as it was pinned');
     loaded.pins -= 1;
     this.release(loaded);
   }
 
   #land(loaded: LoadedCounter): void {
     if (loaded.index < 0) return;
-    const last = this.inFlight.pop() as LoadedCounter;
+    const last = present(this.inFlight.pop(), 'a counter in flight');
     if (last !== loaded) {
       this.inFlight[loaded.index] = last;
       last.index = loaded.index;

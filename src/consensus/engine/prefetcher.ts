@@ -1,3 +1,4 @@
+import { present } from '../../base/assert.ts';
 import { MAX_WAITING, ticks } from '../../base/limits.ts';
 import type { PeerMessage } from '../cluster/messages.ts';
 import type { NodeId, Vote } from '../paxos/ballot.ts';
@@ -199,7 +200,7 @@ class PrefetchQueue {
   }
 
   #shift(): Parked {
-    const parked = this.#queue.shift() as Parked;
+    const parked = present(this.#queue.shift(), 'a parked input');
     this.#size -= sizeOf(parked);
     return parked;
   }

@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.ts';
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import {
   type Ballot,
@@ -12,32 +13,50 @@ import type { SharedState } from '../store/store.ts';
 
 /** The protocol state that all registers of this node share. It is persisted along with them, in the same write. */
 export class SharedRegisters implements Shared {
-  standing: Ballot | null;
   /** The highest ballot, for any register, that this node holds or has heard of. */
   highest: Ballot | null;
   highestTerm: Ballot | null;
-  commitPoint: VoteId | null;
   purgePoint: VoteId | null;
   durable: SharedState;
   leader: Ballot | null = null;
   ownTerm: OwnTerm | null = null;
   passedTarget: Shared['passedTarget'] = () => null;
+  #standing: Ballot | null;
+  #commitPoint: VoteId | null;
   readonly #environment: NodeEnvironment;
   readonly #persist: (when: 'now' | 'later') => void;
 
   constructor(stored: SharedState, environment: NodeEnvironment, persist: (when: 'now' | 'later') => void) {
     const { standing, highest, commitPoint } = stored;
-    this.standing = standing;
+    this.#standing = standing;
     this.highest = highest;
     this.highestTerm =
       highest !== null && isTermBallot(highest)
         ? highest
         : higherBallot(standing, commitPoint?.ballot ?? null);
-    this.commitPoint = commitPoint;
+    this.#commitPoint = commitPoint;
     this.purgePoint = stored.purgePoint;
     this.durable = stored;
     this.#environment = environment;
     this.#persist = persist;
+  }
+
+  get standing(): Ballot | null {
+    return this.#standing;
+  }
+
+  private set standing(ballot: Ballot) {
+    assert(compareBallots(ballot, this.#standing) >= 0, 'the standing promise never decreases');
+    this.#standing = ballot;
+  }
+
+  get commitPoint(): VoteId | null {
+    return this.#commitPoint;
+  }
+
+  private set commitPoint(id: VoteId) {
+    assert(compareVotes(id, this.#commitPoint) >= 0, 'the commit point never decreases');
+    this.#commitPoint = id;
   }
 
   /** The state to persist. */

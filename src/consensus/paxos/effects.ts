@@ -116,7 +116,7 @@ export class Queue<E> {
   /** Removes and returns the oldest item, or returns null if there is none. */
   shift(): E | null {
     if (this.isEmpty) return null;
-    const item = this.#items[this.#first] as E;
+    const item = this.#items[this.#first] ?? null;
     this.#items[this.#first] = null;
     this.#first += 1;
     if (this.isEmpty) {

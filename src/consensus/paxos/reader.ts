@@ -1,3 +1,4 @@
+import { present } from '../../base/assert.ts';
 import { SLOW_DELAY_MS, ticks } from '../../base/limits.ts';
 import {
   compareBallots,
@@ -210,7 +211,8 @@ export class Reader<T extends TypeConfig> {
       if (round.stage === 'asking') {
         this.#sendRequests(round);
         this.#evaluate(round);
-      } else if (round.isPiggybacked) this.#piggyback(round, round.highest as VoteId);
+      } else if (round.isPiggybacked)
+        this.#piggyback(round, present(round.highest, 'the vote that a read waits for'));
     }
   }
 

@@ -1,3 +1,4 @@
+import { assert, present } from '../../base/assert.ts';
 import { accept, prepare, promiseOf } from './acceptor.ts';
 import {
   type Ballot,
@@ -180,7 +181,7 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
         this.#proposer?.nacked(message.ballot, message.promised);
         break;
       case 'fetch':
-        if (this.knows(message)) this.#send(from, { type: 'learn', chosen: this.effectiveVote as VoteOf<T> });
+        if (this.knows(message)) this.#send(from, { type: 'learn', chosen: this.#knownVote() });
         break;
       case 'piggybackedRead':
         this.#piggyback(message);
@@ -216,9 +217,10 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
     this.#open();
     if (!this.#update(accept(this.register, shared, vote), 'now')) {
       // A nack in the proposer's own ballot doesn't stop it, so it would resend a vote that is already chosen forever.
-      if (this.knows(vote)) this.#send(from, { type: 'learn', chosen: this.effectiveVote as VoteOf<T> });
+      if (this.knows(vote)) this.#send(from, { type: 'learn', chosen: this.#knownVote() });
       return this.#nack(from, ballot);
     }
+    assert(this.#keepsPromises(ballot), 'an acceptor never accepts below its promise');
     effects.send(from, { type: 'accepted', ballot, slot }, 'after flush');
     return true;
   }
@@ -258,7 +260,12 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
   /** Returns false if `register` is null, which means that a request was rejected. */
   #update(register: Register<T> | null, when: 'now' | 'later'): boolean {
     if (register === null) return false;
-    if (register !== this.register) this.context.effects.persist('register', when);
+    if (register === this.register) return true;
+    const { promise, vote, chosen } = this.register;
+    assert(compareBallots(register.promise, promise) >= 0, "a register's promise never decreases");
+    assert(compareVotes(register.vote, vote) >= 0, "a register's vote never decreases");
+    assert(compareVotes(register.chosen, chosen) >= 0, "a register's chosen vote never decreases");
+    this.context.effects.persist('register', when);
     this.register = register;
     return true;
   }
@@ -276,6 +283,11 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
     this.#update({ promise: null, vote: null, chosen }, 'later');
   }
 
+  /** Call this only if this node `knows` some vote. */
+  #knownVote(): VoteOf<T> {
+    return present(this.effectiveVote, 'the effective chosen vote');
+  }
+
   #send(to: NodeId, message: Message<T>): void {
     this.context.effects.send(to, message);
   }
@@ -290,9 +302,15 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
     this.see(ballot);
     this.#open();
     if (this.#update(prepare(this.register, shared, ballot), 'now')) {
+      assert(this.#keepsPromises(ballot), 'an acceptor never promises below its promise');
       const vote = openVote(this.register, shared.commitPoint);
       this.#send(from, { type: 'promise', ballot, vote, chosen: this.effectiveVote });
     } else this.#nack(from, ballot);
+  }
+
+  /** Whether this node has promised nothing above `ballot`, neither for this register nor for all. */
+  #keepsPromises(ballot: Ballot): boolean {
+    return compareBallots(promiseOf(this.register, this.context.shared), ballot) <= 0;
   }
 
   #nack(to: NodeId, ballot: Ballot): false {
@@ -324,8 +342,7 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
   /** Answers the read if this node knows a high enough chosen vote. Otherwise routes it to the leader. */
   #piggyback(read: Submitted<T> & PiggybackedRead): void {
     const { reader, round, highest } = read;
-    if (this.knows(highest))
-      this.#send(reader, { type: 'piggybackedReply', round, vote: this.effectiveVote as VoteOf<T> });
+    if (this.knows(highest)) this.#send(reader, { type: 'piggybackedReply', round, vote: this.#knownVote() });
     else {
       this.see(highest.ballot);
       this.#route(read);

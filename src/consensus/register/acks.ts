@@ -3,6 +3,7 @@
  * Latency, 2015). An origin's ack number says that it no longer waits for any batch with a lower number.
  */
 
+import { present } from '../../base/assert.ts';
 import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { compareNumbers } from '../paxos/message.ts';
 import { type ClosedTime, type ClosedTimes, withClosedTime } from './closed-time.ts';
@@ -42,7 +43,7 @@ export function withAck(acks: Acks, ack: Ack): Acks {
   const { origins, horizon, floor, closed, version } = acks;
   const at = origins.findIndex(({ origin }) => origin === ack.origin);
   if (at < 0) return { origins: [...origins, ack], horizon, floor, closed, version };
-  const isHigher = compareNumbers(ack.number, (origins[at] as Ack).number) > 0;
+  const isHigher = compareNumbers(ack.number, present(origins[at], 'an ack').number) > 0;
   return isHigher ? { origins: origins.with(at, ack), horizon, floor, closed, version } : acks;
 }
 

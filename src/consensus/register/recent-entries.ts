@@ -2,6 +2,7 @@
  * The entries that a counter's state still carries (docs/internals/protocol.md, "Entries"). Every node stores a chosen state's
  * recent entries as rows. Once a majority has them on disk, a proposer evicts them, so the state stays small.
  */
+import { present } from '../../base/assert.ts';
 import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
 import { MAX_ENTRY_BYTES } from '../../base/limits.ts';
 import { type Ballot, compareBallots, compareVotes, higherVote, type VoteId } from '../paxos/ballot.ts';
@@ -134,7 +135,7 @@ export function evicted(entries: RecentEntries, point: VoteId | null): RecentEnt
   const last = runs.findLastIndex(({ stamp }) => stamp !== null && compareVotes(stamp, point) <= 0);
   return last < 0
     ? entries
-    : { runs: runs.slice(last + 1), floor: higherVote(floor, (runs[last] as Run).stamp) };
+    : { runs: runs.slice(last + 1), floor: higherVote(floor, present(runs[last], 'an evicted run').stamp) };
 }
 
 /** Gives the vote's ID to the entries that were added to it. */

@@ -6,6 +6,7 @@
  * sent, forwarded or proposed.
  */
 
+import { present } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Acknowledged } from '../paxos/environment.ts';
@@ -68,7 +69,8 @@ export class Origins implements Iterable<readonly [NodeId, Counted]> {
   compacted(acks: Acknowledged): Origins {
     let { nodes, counted }: Pick<Origins, 'nodes' | 'counted'> = this;
     for (let at = nodes.length - 1; at >= 0; at -= 1) {
-      if (!acks.isAcknowledged(nodes[at] as NodeId, (counted[at] as Counted).number)) continue;
+      if (!acks.isAcknowledged(present(nodes[at], 'an origin'), present(counted[at], 'its sum').number))
+        continue;
       nodes = nodes.toSpliced(at, 1);
       counted = counted.toSpliced(at, 1);
     }
@@ -77,12 +79,12 @@ export class Origins implements Iterable<readonly [NodeId, Counted]> {
 
   forEach(visit: (counted: Counted, origin: NodeId) => void): void {
     this.counted.forEach((counted, at) => {
-      visit(counted, this.nodes[at] as NodeId);
+      visit(counted, present(this.nodes[at], 'an origin'));
     });
   }
 
   *[Symbol.iterator](): Generator<readonly [NodeId, Counted]> {
-    for (const [at, counted] of this.counted.entries()) yield [this.nodes[at] as NodeId, counted];
+    for (const [at, counted] of this.counted.entries()) yield [present(this.nodes[at], 'an origin'), counted];
   }
 }
 

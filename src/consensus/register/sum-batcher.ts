@@ -2,7 +2,7 @@ import type { NodeId, Vote, VoteId } from '../paxos/ballot.ts';
 import { earlier, majorityAlive } from '../paxos/environment.ts';
 import { compareNumbers } from '../paxos/message.ts';
 import {
-  assertOwnBatch,
+  checkOwnBatch,
   type Delivery,
   type LocalReplica,
   type OriginContext,
@@ -184,7 +184,7 @@ export class SumBatcher {
     const batch = this.#inFlight;
     const counted = batch === null ? undefined : vote.state.origins.get(environment.self);
     if (batch === null || counted === undefined) return;
-    assertOwnBatch(environment, counted.number);
+    checkOwnBatch(environment, counted.number);
     const { number } = batch;
     if (compareNumbers(number, counted.number) > 0) return;
     this.#inFlight = null;

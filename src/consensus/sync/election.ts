@@ -1,3 +1,4 @@
+import { present } from '../../base/assert.ts';
 import {
   COUNTERS_PER_PAGE,
   FLAPPING_LINK_MS,
@@ -354,7 +355,7 @@ export class Election {
   #reviewTerm(term: Term): void {
     const { environment, shared } = this.#engine;
     const { ballot } = term;
-    const highest = shared.highest as Ballot;
+    const highest = present(shared.highest, "a leader's highest ballot");
     const isOver =
       ballot.epoch !== environment.epoch ||
       highest.term > ballot.term ||

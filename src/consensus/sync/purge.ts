@@ -1,3 +1,4 @@
+import { present } from '../../base/assert.ts';
 import {
   LAZY_FLUSH_SIZE,
   LAZY_FLUSH_TICKS,
@@ -193,7 +194,7 @@ export class Purge {
       const heard = this.#heard.get(node);
       // A voter that is new, or was last heard from before a restart or a step of the clock, gets the full timeout.
       if (heard === undefined || heard.time > time) this.heard(node, null);
-      const { commitPoint, time: last } = this.#heard.get(node) as Heard;
+      const { commitPoint, time: last } = present(this.#heard.get(node), 'the last report of a voter');
       if (time - last < this.#timeout && compareVotes(commitPoint, limit) < 0) limit = commitPoint;
     }
     return limit;

@@ -1,3 +1,4 @@
+import { assert, present } from '../../base/assert.ts';
 import { BYTES_PER_PAGE, ticks } from '../../base/limits.ts';
 import type { NamedVote, SlotRange, TermMessage } from '../cluster/messages.ts';
 import type { Engine } from '../engine/engine.ts';
@@ -143,6 +144,8 @@ export class Term implements OwnTerm {
 
   /** Call this for each slot, in order. */
   proposed(loaded: LoadedCounter, vote: Vote<State>, asked: readonly NodeId[]): void {
+    const next = { ballot: this.ballot, slot: this.#base + this.#slots.length + 1 };
+    assert(compareVotes(vote, next) === 0, 'a leader proposes exactly one state in each slot of its term');
     const slot = { counter: loaded.counter.name, loaded, vote, asked, next: Infinity };
     if (loaded.slot !== null) loaded.slot.next = vote.slot;
     loaded.slot = slot;
@@ -157,7 +160,7 @@ export class Term implements OwnTerm {
       slot <= Math.min(range.to, this.#lastSlot);
       slot += 1
     )
-      this.#engine.deliver(this.#slot(slot).loaded as LoadedCounter, from, {
+      this.#engine.deliver(present(this.#slot(slot).loaded, 'the counter of an open slot'), from, {
         type: 'accepted',
         ballot,
         slot,
@@ -194,7 +197,7 @@ export class Term implements OwnTerm {
     const before = this.#committed;
     while (this.#committed < this.#lastSlot) {
       const slot = this.#slot(this.#committed + 1);
-      const loaded = slot.loaded as LoadedCounter;
+      const loaded = present(slot.loaded, 'the counter of an open slot');
       const { chosen } = loaded.counter.register;
       const order = compareVotes(chosen, slot.vote);
       if (chosen === null || order < 0) break;
@@ -221,7 +224,7 @@ export class Term implements OwnTerm {
   }
 
   #slot(slot: number): Slot {
-    return this.#slots[slot - this.#base - 1] as Slot;
+    return present(this.#slots[slot - this.#base - 1], 'a slot of the term');
   }
 
   /** After a membership change, the previous voters are asked too. */
