@@ -145,7 +145,7 @@ const MECHANISM: readonly Mutant[] = [
   {
     name: 'an operation that has to wait is dropped',
     breaks: 'Entries, 8',
-    file: 'counter/batching/operation-batcher.ts',
+    file: 'counter/batching/sent-batch.ts',
     from: 'unanswered.push(keyed);',
     to: '',
   },

@@ -55,15 +55,13 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
     name: 'no-plan is answered from a stale state',
     breaks: 'Assignments, 5',
     file: 'counter/batching/operation-batcher.ts',
-    from: 'this.#replica.read({ request: OWN_READ, all: false, isEager, deadline });',
-    to: `if (chosen === null && requests.every(hasPolicy))
-      this.readFinished({ type: 'read', vote: null, time: environment.time, isSynchronized: true });
-    else this.#replica.read({ request: OWN_READ, all: false, isEager, deadline });`,
+    from: 'this.#replica.read(readFor(requests));',
+    to: "if (chosen === null && requests.every(hasPolicy))\n      this.readFinished({ type: 'read', vote: null, time: this.#context.environment.time, isSynchronized: true });\n    else this.#replica.read(readFor(requests));",
   },
   {
     name: 'a read stands in for clearing an assignment',
     breaks: 'Assignments, 5',
-    file: 'counter/batching/operation-batcher.ts',
+    file: 'counter/batching/read-first.ts',
     from: 'state.assignment !== NO_ASSIGNMENT && kindOf(requested).assigns !== null',
     to: 'false',
   },

@@ -74,8 +74,8 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
     name: 'the origin does not send a retry first',
     breaks: 'Scripts, 5',
     file: BATCHER,
-    from: 'else if (!goesFirst)',
-    to: 'else if (true)',
+    from: 'this.#queue.putBack([{ ...queued, deadline: this.#queue.deadline ?? deadline }]);',
+    to: 'this.#queue.items.push(queued);',
   },
   {
     name: 'a retry ignores the rest of the vote that rejected it',

@@ -178,7 +178,7 @@ export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'a read serves a rejection by a state that the closed time has ended',
     breaks: 'Closed time, 5',
-    file: 'counter/batching/operation-batcher.ts',
+    file: 'counter/batching/read-first.ts',
     from: 'if (closedValue(state, closed, time) !== null) return false;',
     to: '',
     test: [CLOSING, 'an increment that the old value'],

@@ -3,7 +3,7 @@ import type { RoundOptions } from '../consensus/core.ts';
 import { Core, type CoreOptions, type CoreStats } from '../consensus/core.ts';
 import type { EntryRow } from '../consensus/register/recent-entries.ts';
 import type { SurveyReply } from '../consensus/sync/snapshots.ts';
-import type { OperationReply } from '../counter/batching/operation-batcher.ts';
+import type { OperationReply } from '../counter/batching/operation-reply.ts';
 import { COUNTER_MACHINE, stateIn } from '../counter/machine.ts';
 import { type BatchedOperation, isUrgent, type Operation, setsExpiry } from '../counter/operation.ts';
 import { GET } from '../counter/ops/get.ts';

@@ -1,7 +1,7 @@
 import { type Ballot, compareVotes, type NodeId } from './ballot.ts';
 import type { Context } from './environment.ts';
 import type { Message, PiggybackedRead, TypeConfig, VoteOf } from './message.ts';
-import { deservesReservation, Reservation } from './reservation.ts';
+import { deservesReservation, VoteReservation } from './reservation.ts';
 
 const NONE: readonly never[] = [];
 
@@ -15,7 +15,7 @@ export class Backlog<T extends TypeConfig> {
   /** Reads waiting for a chosen vote at or above their `highest`, at most one per reader. */
   reads: readonly PiggybackedRead[] = NONE;
   /** While this is set, no further vote is proposed. */
-  reservation: Reservation<T> | null = null;
+  reservation: VoteReservation<T> | null = null;
   readonly #context: Context<T, unknown>;
 
   constructor(context: Context<T, unknown>) {
@@ -82,7 +82,7 @@ export class Backlog<T extends TypeConfig> {
   #mayGoNow(state: T['state'], command: T['command'], time: number): boolean {
     if (!deservesReservation(this.#context, state, command, time)) return true;
     if (this.reservation !== null) return false;
-    this.reservation = new Reservation(this.#context, command);
+    this.reservation = new VoteReservation(this.#context, command);
     return true;
   }
 

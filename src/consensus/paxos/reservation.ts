@@ -8,7 +8,7 @@ import type { TypeConfig } from './message.ts';
  * the state would change again before every retry, so the proposer pauses until the retry arrives or the time is up. That only
  * delays and reorders commands, as the network may, so it has no effect on safety.
  */
-export class Reservation<T extends TypeConfig> {
+export class VoteReservation<T extends TypeConfig> {
   /** The tick at which the proposer stops waiting. */
   until: number;
   readonly #context: Context<T, unknown>;

@@ -2,8 +2,9 @@
  * The one path from a client protocol to the counters. HTTP, Redis and gRPC each turn bytes into a `Request`, pass it to
  * `execute`, and turn the `Result` into bytes. Policies, metrics and allowances wrap `execute`.
  */
+
 import type { Address } from '../../consensus/cluster/configuration.ts';
-import type { OperationReply } from '../../counter/batching/operation-batcher.ts';
+import type { OperationReply } from '../../counter/batching/operation-reply.ts';
 import type { Bounds } from '../../counter/limits/bounds.ts';
 import type { Governed, Resolved } from '../../counter/limits/policy.ts';
 import type { BatchedOperation } from '../../counter/operation.ts';

@@ -1,5 +1,5 @@
 import type { CoreReply, Done } from '../../consensus/engine/requests.ts';
-import type { OperationReply } from '../../counter/batching/operation-batcher.ts';
+import type { OperationReply } from '../../counter/batching/operation-reply.ts';
 import type { CounterTypes } from '../../counter/state/state.ts';
 
 /** The core's replies, with the states and the results of this state machine. */

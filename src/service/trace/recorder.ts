@@ -18,7 +18,7 @@ import {
   type StoreWrite,
   wrapStore,
 } from '../../consensus/store/store.ts';
-import type { OperationReply } from '../../counter/batching/operation-batcher.ts';
+import type { OperationReply } from '../../counter/batching/operation-reply.ts';
 import type { Command } from '../../counter/state/state.ts';
 import {
   acksText,

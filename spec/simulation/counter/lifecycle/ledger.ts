@@ -16,7 +16,7 @@ import { type EntryRow, recentEntry, rowsAbove } from '../../../../src/consensus
 import type { BatchNumber } from '../../../../src/consensus/register/state.ts';
 import { encodedState } from '../../../../src/consensus/register/vote.ts';
 import { type CounterRegister, entryKey, type SharedState } from '../../../../src/consensus/store/store.ts';
-import type { OperationReply } from '../../../../src/counter/batching/operation-batcher.ts';
+import type { OperationReply } from '../../../../src/counter/batching/operation-reply.ts';
 import { decodeContent } from '../../../../src/counter/entries/entry.ts';
 import { decodeVerdicts } from '../../../../src/counter/entries/keys.ts';
 import { COUNTER_MACHINE, decodeState, stateIn } from '../../../../src/counter/machine.ts';

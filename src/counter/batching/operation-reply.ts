@@ -1,0 +1,57 @@
+import type { VoteId } from '../../consensus/paxos/ballot.ts';
+import type { BatchNumber } from '../../consensus/register/state.ts';
+import type { KeyError } from '../entries/keys.ts';
+import type { Resolved } from '../limits/policy.ts';
+import { type AnyOperation, isResolved, type Operation } from '../operation.ts';
+import type { WithVerdict } from '../ops/assign.ts';
+import type { OperationResult } from '../result.ts';
+
+interface AppliedOperation extends Pick<WithVerdict, 'verdict'> {
+  readonly type: 'applied';
+  readonly result: OperationResult;
+  /** Identifies the chosen vote that determined the result. Null if the cluster has none yet. */
+  readonly slot: VoteId | null;
+  /** The Unix time in milliseconds at which `result` was produced. For a retry, that of the original request. */
+  readonly time: number;
+  /** For an operation with a key: when its timeout started. See `Key.startedAt`. */
+  readonly startedAt?: number | undefined;
+  /** Whether an earlier attempt with the same key decided `result`. Unless it is about a hold, it is older than `slot`. */
+  readonly isReplay?: boolean;
+  /** The bounds that the operation's policy gave this attempt. Omitted if it has none. */
+  readonly resolved?: Resolved;
+  /** Set if the operation has a guard, and the counter was protected. */
+  readonly isProtected?: true;
+  /** Set if `result` is transient, so that the operation's key is still usable. */
+  readonly isUndecided?: true;
+}
+
+/** Identifies an operation in traces: its batch, and its zero-based position in `operations`, followed by `keyed`. */
+export interface Position {
+  readonly number: BatchNumber;
+  readonly position: number;
+}
+
+export type OperationReply =
+  /** A chosen state includes the operation. Its result may still be a rejection. */
+  | (AppliedOperation & Position)
+  /** The operation changes nothing, so it was evaluated against a linearizable read. */
+  | (AppliedOperation & { readonly number: null; readonly operation: Operation })
+  /** The operation was not applied because of its key. */
+  | ({ readonly type: 'key error'; readonly error: KeyError } & Position &
+      Pick<AppliedOperation, 'isProtected'>)
+  /** The operation timed out after it was sent. It is applied at most once. */
+  | ({ readonly type: 'operation unknown' } & Position)
+  /** The operation was never sent, and will not be applied. No majority was reachable or, with `isShed`, the queue was too long. */
+  | { readonly type: 'operation rejected'; readonly isShed?: true };
+
+/** Adds to `reply` what the origin knew when it resolved `operation`. */
+export function replyTo(
+  operation: AnyOperation,
+  reply: OperationReply,
+  isProtected: boolean,
+): OperationReply {
+  if (isProtected) Object.assign(reply, { isProtected });
+  const { verdict } = operation as WithVerdict;
+  if (verdict !== undefined) Object.assign(reply, { verdict });
+  return isResolved(operation) ? Object.assign(reply, { resolved: operation }) : reply;
+}
