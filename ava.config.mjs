@@ -20,6 +20,7 @@ const EXTENDED = [
   'spec/client/{adapters,checker,cluster,jobs,middleware,package,plans,runtimes}.test.ts',
   'spec/cluster/!(many).test.ts',
   'spec/compatibility/*.test.ts',
+  'spec/consensus/{assertions,standalone}.test.ts',
   'spec/consensus/cluster/addresses.test.ts',
   'spec/consensus/codec/{messages,state}.test.ts',
   'spec/consensus/engine/overload.test.ts',

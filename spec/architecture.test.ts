@@ -122,6 +122,12 @@ const crossings = layered.flatMap((source) =>
   }),
 );
 
+test('the core does not even name what lies above it', (t) => {
+  const above = /\b(lua|redis\b|envoy|gateway|polic(y|ies)|credit|billing|invoice)/i;
+  for (const { path } of sourcesIn('consensus'))
+    t.is(above.exec(readFileSync(join(root, path), 'utf8'))?.[0], undefined, path);
+});
+
 test("only the node uses a protocol's code, and clients use only the types of its responses", (t) => {
   for (const { from, to, isOfTypes, text } of crossings)
     if (PROTOCOLS.includes(to))

@@ -6,6 +6,7 @@ import {
   SCRIPTED_ACCOUNTS_MUTANTS,
   SWITCHES_MUTANTS,
 } from './of-accounts.ts';
+import { ASSERTION_MUTANTS } from './of-assertions.ts';
 import { COUNTERS_MUTANTS } from './of-counters.ts';
 import { ENTRIES_MUTANTS, SCRIPTED_ENTRIES_MUTANTS } from './of-entries.ts';
 import { MEMBERS_MUTANTS } from './of-members.ts';
@@ -20,6 +21,22 @@ import { SCRIPTED_SCRIPTS_MUTANTS, SCRIPTS_MUTANTS } from './of-scripts.ts';
 import { SCRIPTED_SHORTCUT_MUTANTS, SHORTCUT_MUTANTS } from './of-shortcuts.ts';
 import { SCRIPTED_TERMS_MUTANTS, TERMS_MUTANTS } from './of-terms.ts';
 import { SCRIPTED_TIME_MUTANTS, TIME_MUTANTS } from './of-time.ts';
+
+/** One bug of each role, which the core's own simulation must catch too. */
+export const PLAIN_MUTANTS: readonly Mutant[] = [...PAXOS_MUTANTS, ...COUNTERS_MUTANTS, ...TERMS_MUTANTS]
+  .filter(({ name }) =>
+    [
+      'half is a majority',
+      'accepted is sent before the flush',
+      'the base ignores the chosen vote',
+      'a chosen notice marks any local vote as chosen',
+      'a read returns the highest vote even if it is not chosen',
+      'a duplicate sum is applied again',
+      'a 202 is sent before the increment is durable',
+      'a new leader does not recover the listed votes',
+    ].includes(name),
+  )
+  .map((mutant) => ({ ...mutant, name: `plain: ${mutant.name}`, simulation: 'plain' }));
 
 /** After adding a mutant, or changing the protocol or the simulation, run `npm run mutants` to update seeds.json. */
 export const MUTANTS: readonly Mutant[] = [
@@ -41,6 +58,8 @@ export const MUTANTS: readonly Mutant[] = [
   ...SWITCHES_MUTANTS,
   ...PARTIAL_MUTANTS,
   ...PLACEMENT_MUTANTS,
+  ...ASSERTION_MUTANTS,
+  ...PLAIN_MUTANTS,
 ];
 
 export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [

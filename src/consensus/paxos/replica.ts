@@ -308,9 +308,10 @@ export class Replica<T extends TypeConfig, A = never, E extends Environment = En
     } else this.#nack(from, ballot);
   }
 
-  /** Whether this node has promised nothing above `ballot`, neither for this register nor for all. */
+  /** Whether this node has promised nothing above `ballot`, neither for this register nor for all. It double-checks the acceptor. */
   #keepsPromises(ballot: Ballot): boolean {
-    return compareBallots(promiseOf(this.register, this.context.shared), ballot) <= 0;
+    const { standing } = this.context.shared;
+    return compareBallots(this.register.promise, ballot) <= 0 && compareBallots(standing, ballot) <= 0;
   }
 
   #nack(to: NodeId, ballot: Ballot): false {

@@ -1,0 +1,55 @@
+/** A node of 2.0.0 in a cluster with two of this code. It needs the repository's history. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'ava';
+import { Redis } from 'ioredis';
+import { checkOut, hasCommit } from '../check-out.ts';
+import { eventually, ProcessCluster, REDIS_HOST, redisFlags, toleratePauses } from '../cluster/processes.ts';
+
+const RELEASE = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
+
+(hasCommit(RELEASE) ? test : test.skip)(
+  '2.0.0 and this code replicate for each other, whichever leads',
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-2.0.0-'));
+    t.teardown(() => rmSync(directory, { recursive: true }));
+    toleratePauses();
+    const cluster = await ProcessCluster.spawn(3, redisFlags);
+    t.teardown(() => cluster.dispose());
+    const [old, first, second] = cluster.nodes;
+    if (!old || !first || !second) return t.fail();
+    await old.stop('SIGKILL');
+    await cluster.lose(old);
+    old.program = join(checkOut(RELEASE, directory), 'src/quorate.mjs');
+    await old.start();
+    await cluster.configure();
+
+    // Each node learns the others' Redis addresses from their hellos, and their scripts over the links.
+    const clients = cluster.nodes.map(({ url }) => new Redis(Number(new URL(url).port), REDIS_HOST));
+    for (const [at, node] of cluster.nodes.entries()) {
+      await eventually('all Redis addresses are known', async () =>
+        (await node.request('GET', '/config')).body.match(/"redis"/g)?.length === 3 ? true : null,
+      );
+      const sha = String(await clients[at]?.script('LOAD', `return ${at}`));
+      for (const client of clients) t.is(await client.evalsha(sha, 1, 'key'), at);
+    }
+    for (const client of clients) client.disconnect();
+
+    let total = 0;
+    for (const stopped of [first, second, old]) {
+      await stopped.stop('SIGTERM');
+      const running = cluster.nodes.filter((node) => node !== stopped);
+      for (const node of running) {
+        t.is((await node.request('POST', '/counter/apples', '1')).status, 200);
+        // The second node gets a replay, which it has to find in the other release's entry.
+        t.is((await node.request('POST', `/counter/apples?key=${stopped.id}&max=1000`, '10')).status, 200);
+      }
+      total += 12;
+      await stopped.start();
+      await Promise.all(cluster.nodes.map((node) => node.ready()));
+      for (const node of cluster.nodes)
+        t.is(Number((await node.request('GET', '/counter/apples/consistent_value')).body), total);
+    }
+  },
+);

@@ -1,0 +1,100 @@
+import test from 'ava';
+import { AssertionFailure, onAssertionFailure } from '../../src/base/assert.ts';
+import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
+import { isTermBallot } from '../../src/consensus/paxos/ballot.ts';
+import { StolenIdentity } from '../../src/consensus/register/delivery.ts';
+import { withId } from '../../src/consensus/register/vote.ts';
+import { ProcessCluster, toleratePauses } from '../cluster/processes.ts';
+import { SeededRandom } from '../history/random.ts';
+import { findSeed, readPins } from '../mutants/catch.ts';
+import { ASSERTION_MUTANTS } from '../mutants/of-assertions.ts';
+import { TestCluster } from './engine/test-cluster.ts';
+
+for (const mutant of ASSERTION_MUTANTS)
+  test.serial(`a node stops by itself if ${mutant.name}`, async (t) => {
+    t.like(await findSeed(mutant, readPins()[mutant.name]?.seed), { caughtBy: 'assertion' });
+  });
+
+test.serial('a node that fails an assertion exits with 76, and the cluster stays exact', async (t) => {
+  toleratePauses();
+  const bug = `export QUORATE_MUTANT='the commit point goes back' NODE_OPTIONS=--import=${import.meta.resolve('../mutants/patched.ts')}`;
+  // The leader moves its commit point slot by slot, so it can't skip the bug.
+  const cluster = await ProcessCluster.spawn(3, ['--minority', 'reject'], false, undefined, [bug, bug, bug]);
+  t.teardown(() => cluster.dispose());
+  await cluster.configure();
+  const stopped = () => cluster.nodes.find((node) => node.log.includes('"assertion failed"'));
+  let [sent, counted] = [0, 0];
+  for (; stopped() === undefined && sent < 1_000; sent += 1) {
+    const response = await cluster.nodes[0]?.request('POST', '/counter/apples', '1').catch(() => null);
+    if (response?.status === 200) counted += 1;
+  }
+  t.is(await stopped()?.exited(), 76);
+  t.regex(stopped()?.log.trimEnd().split('\n').at(-1) ?? '', /the commit point never decreases/);
+
+  await Promise.all(cluster.nodes.map((node) => node.stop('SIGKILL').then(() => node.start('true'))));
+  await Promise.all(cluster.nodes.map((node) => node.ready()));
+  const total = Number((await cluster.nodes[1]?.request('GET', '/counter/apples/consistent_value'))?.body);
+  t.true(counted <= total && total <= sent, `${total} after ${counted} of ${sent} increments`);
+});
+
+const NODES = ['a', 'b', 'c'];
+
+/** Changes some of the numbers and node IDs in a message. The result is still well formed, but may be any lie. */
+function corrupted<T>(value: T, random: SeededRandom, key = ''): T {
+  const change = <V>(other: V) => (random.chance(0.15) ? other : value) as T;
+  if (typeof value === 'number') {
+    const least = key === 'round' && value > 0 ? 1 : 0;
+    const isFixed = key === 'round' && isTermBallot({ epoch: 1, term: 1, round: value, node: '' });
+    return isFixed ? value : change(Math.max(least, value + random.pick([-3, -1, 1, 3])));
+  }
+  if (typeof value === 'string') return NODES.includes(value) ? change(random.pick(NODES)) : value;
+  if (typeof value === 'boolean') return change(!value);
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map((one) => corrupted(one, random)) as T;
+  const fields = Object.entries(value).map(([name, one]) => [name, corrupted(one, random, name)]);
+  const copy = Object.fromEntries(fields);
+  return 'encoded' in value ? (withId(value as never, copy) as T) : copy;
+}
+
+/** Runs a cluster under load and failures, and replays what its nodes have sent, altered and from any sender. */
+function runWithLies(seed: number): void {
+  const random = new SeededRandom(seed);
+  const cluster = TestCluster.led();
+  for (let step = 0; step < 120; step += 1) {
+    const [node, other] = [random.pick(NODES), random.pick(NODES)];
+    const { core } = cluster.testNode(node);
+    const counter = random.pick(['x', 'y']);
+    const roll = random.next();
+    if (roll < 0.25) core.increment(counter, 1n, () => {});
+    else if (roll < 0.35) core.read(counter, false, () => {});
+    else if (roll < 0.4) cluster.isolate(node);
+    else if (roll < 0.42) cluster.crash(node);
+    else if (roll < 0.55) cluster.connectAll();
+    else if (roll < 0.65) cluster.tick(random.pick([1, 10, 50]));
+    else if (node !== other && cluster.sent.length > 0) {
+      const sent = cluster.sent.filter(({ message }) => message.type !== 'heartbeat' || random.chance(0.05));
+      const message: PeerMessage | undefined = sent[random.below(sent.length)]?.message;
+      if (message !== undefined) core.receive(other, [corrupted(message, random)]);
+    }
+    // Lies can make the nodes exchange messages forever, which only a real network would slow down.
+    const limit = cluster.sent.length + 2_000;
+    cluster.isLost = () => cluster.sent.length > limit;
+    if (random.chance(0.7)) cluster.quiet();
+  }
+}
+
+test.serial('nothing that a peer sends trips an assertion', (t) => {
+  const failures: string[] = [];
+  let seed = 1;
+  t.teardown(onAssertionFailure(({ stack }) => failures.push(`seed ${seed}: ${stack}`)));
+  for (; seed <= Number(process.env.N ?? 300); seed += 1) {
+    try {
+      runWithLies(seed);
+    } catch (error) {
+      // A state with a batch that the node never sent means that it has a clone, which it has always stopped for.
+      if (!(error instanceof StolenIdentity || error instanceof AssertionFailure))
+        throw new Error(`seed ${seed}`, { cause: error });
+    }
+  }
+  t.deepEqual(failures, []);
+});
