@@ -3,6 +3,8 @@ import type Stripe from 'stripe';
 import { NotCounted, type Quorate, type Subscription } from '../../client/src/quorate.ts';
 
 const CENTS_PER_CALL = 2n;
+/** From worst to best. A customer who has several plans gets the best one. */
+const PLANS = ['trial', 'starter', 'pro'];
 /** `past_due` keeps the plan while Stripe retries the payment. */
 const LIVE = ['trialing', 'active', 'past_due'];
 
@@ -13,33 +15,68 @@ function callsOf(customer: unknown): string {
   return `calls:${customer}`;
 }
 
-/** Each price names its plan in its metadata, and the quantity is the number of seats. */
-function subscriptionOf(all: Stripe.Subscription[], hasSeats: boolean): Subscription {
-  const begun = all.filter(({ status }) => !status.startsWith('incomplete'));
-  const latest = begun.find(({ status }) => LIVE.includes(status)) ?? begun[0];
-  const [free, item] = [{ plan: 'free' }, latest?.items.data[0]];
-  if (latest === undefined || item === undefined) return free;
-  const anchor = dateOf(latest.billing_cycle_anchor);
-  if (!LIVE.includes(latest.status)) return { ...free, anchor };
-  const paid = { plan: `${item.price.metadata.plan}`, max: hasSeats ? item.quantity : undefined };
-  const trialEnd = latest.status === 'trialing' ? latest.trial_end : null;
-  const current = { ...paid, ...(trialEnd !== null && { plan: 'trial' }), anchor };
-  const end = latest.cancel_at ?? (latest.cancel_at_period_end ? item.current_period_end : Infinity);
-  if (trialEnd !== null && trialEnd < end) return { ...current, until: dateOf(trialEnd), then: paid };
-  return end < Infinity ? { ...current, until: dateOf(end), then: free } : current;
+/** A plan that a subscription gives between two Unix times in seconds, where 0 stands for now. */
+type Term = { plan: string; seats: number; from: number; until: number; source: Stripe.Subscription };
+
+/** Stripe also calls it a trial when you give a paying customer free time by moving `trial_end`. */
+async function isFirstTrial(stripe: Stripe, { id, status, start_date, trial_start }: Stripe.Subscription) {
+  if (status !== 'trialing' || (trial_start ?? 0) > start_date) return false;
+  // The classic billing mode keeps the first `trial_start`, so check whether they have paid since.
+  for await (const invoice of stripe.invoices.list({ subscription: id, status: 'paid', limit: 100 }))
+    if (invoice.subtotal > 0 && invoice.billing_reason !== 'subscription_create') return false;
+  return true;
+}
+
+/** Best first. A plan's price names it in its metadata, and any other price is an add-on. */
+async function termsOf(stripe: Stripe, customer: string): Promise<Term[]> {
+  const terms: Term[] = [];
+  for await (const source of stripe.subscriptions.list({ customer, status: 'all', limit: 100 })) {
+    const { id, status, items, trial_end, cancel_at, cancel_at_period_end } = source;
+    if (status.startsWith('incomplete')) continue;
+    const all = items.has_more ? stripe.subscriptionItems.list({ subscription: id }) : items.data;
+    for await (const { price, quantity: seats = 1, current_period_end } of all) {
+      const { plan } = price.metadata;
+      if (!plan) continue;
+      const end = cancel_at ?? (cancel_at_period_end ? current_period_end : Infinity);
+      const until = LIVE.includes(status) ? end : 0;
+      const from = (await isFirstTrial(stripe, source)) ? (trial_end ?? 0) : 0;
+      terms.push({ plan, seats, from, until, source });
+      if (from > 0) terms.push({ plan: 'trial', seats, from: 0, until: Math.min(from, until), source });
+    }
+  }
+  // The older of two equal subscriptions wins, so that a duplicate doesn't start a new cycle.
+  const rank = ({ plan }: Term) => PLANS.indexOf(plan);
+  return terms.sort((a, b) => rank(b) - rank(a) || b.seats - a.seats || a.source.created - b.source.created);
+}
+
+const termAt = (terms: Term[], time: number) => terms.find(({ from, until }) => from <= time && time < until);
+
+/** The subscription whose cycle and card apply: that of the current plan, or else the last one to end. */
+function mainOf(terms: Term[]): Stripe.Subscription | undefined {
+  const endOf = ({ source }: Term) => source.ended_at ?? Number.MAX_SAFE_INTEGER;
+  return (termAt(terms, 0) ?? terms.toSorted((a, b) => endOf(b) - endOf(a))[0])?.source;
+}
+
+/** The current plan and the next one, which then takes over on time even if its webhook is late. */
+function subscriptionOf(terms: Term[], hasSeats: boolean): Subscription {
+  const phaseAt = (time: number) => {
+    const term = termAt(terms, time);
+    return { plan: term?.plan ?? 'free', max: hasSeats ? term?.seats : undefined };
+  };
+  const main = mainOf(terms);
+  const current = { ...phaseAt(0), anchor: main && dateOf(main.billing_cycle_anchor) };
+  const times = terms.flatMap(({ from, until }) => [from, until]);
+  const next = Math.min(...times.filter((time) => termAt(terms, time) !== termAt(terms, 0)));
+  return next < Infinity ? { ...current, until: dateOf(next), then: phaseAt(next) } : current;
 }
 
 export function billing(stripe: Stripe, quorate: Quorate, webhookSecret: string) {
-  /** Newest first. */
-  const subscriptionsOf = async (customer: string) =>
-    (await stripe.subscriptions.list({ customer, status: 'all', limit: 100 })).data;
-
   /** Events arrive in any order, and their times are whole seconds. So each one only prompts a fresh look. */
   async function sync(customer: string, note: string) {
     const revision = Date.now();
-    const all = await subscriptionsOf(customer);
+    const terms = await termsOf(stripe, customer);
     for (const counter of ['calls', 'seats']) {
-      const subscription = { ...subscriptionOf(all, counter === 'seats'), revision };
+      const subscription = { ...subscriptionOf(terms, counter === 'seats'), revision };
       await quorate.setPlan(`${counter}:${customer}`, subscription, { note }).catch((error) => {
         if (!(error instanceof NotCounted && error.code === 'plan-superseded')) throw error;
       });
@@ -73,7 +110,7 @@ export function billing(stripe: Stripe, quorate: Quorate, webhookSecret: string)
       // Stripe's keys stop concurrent runs. They expire after a day, but the metadata stays.
       const once = (step: string) => ({ idempotencyKey: `${customer} ${period} ${step}` });
       // Checkout saves the card with the subscription, and not with the customer.
-      const card = (await subscriptionsOf(customer))[0]?.default_payment_method;
+      const card = mainOf(await termsOf(stripe, customer))?.default_payment_method;
       const payment = { currency: 'usd', ...(typeof card === 'string' && { default_payment_method: card }) };
       const draft = { customer, ...payment, metadata: { overage: period } };
       const { id, status, lines } =

@@ -1,4 +1,4 @@
-/** The five calls of Stripe's API that examples/stripe makes, on loopback, for the real `stripe` package. */
+/** The calls of Stripe's API that examples/stripe makes, on loopback, for the real `stripe` package. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -14,13 +14,30 @@ interface Invoice {
   readonly customer: string | null;
   readonly metadata: { readonly overage: string | null };
   readonly lines: { readonly data: { readonly amount: number }[] };
+  readonly default_payment_method: string | null;
   status: 'draft' | 'open';
+}
+
+interface Listed {
+  readonly id: string;
+}
+
+/** The objects that have each of `filters` that the request names, one page at a time. */
+function pageOf(all: readonly Listed[], parameters = new URLSearchParams(), filters: string[] = []) {
+  const wanted = [...parameters].filter(([name, value]) => filters.includes(name) && value !== 'all');
+  const matches = all.filter((one) => wanted.every(([name, value]) => Reflect.get(one, name) === value));
+  const rest = matches.slice(matches.findIndex(({ id }) => id === parameters.get('starting_after')) + 1);
+  const limit = Number(parameters.get('limit') ?? 10);
+  return { object: 'list', has_more: rest.length > limit, data: rest.slice(0, limit) };
 }
 
 export class StripeStub {
   /** Newest first. */
-  readonly subscriptions: { readonly customer: string }[] = [];
+  readonly subscriptions: (Listed & { readonly items: readonly Listed[] })[] = [];
+  /** Those that the recipe has created. */
   readonly invoices: Invoice[] = [];
+  /** Those that Stripe has created for subscriptions. */
+  readonly subscriptionInvoices: Listed[] = [];
   /** The responses by idempotency key, which Stripe keeps for a day. */
   readonly keys = new Map<string, string>();
   /** Called after a response is computed, and before it is sent. If it throws, the response is an error. */
@@ -73,19 +90,28 @@ export class StripeStub {
 
   #serve(request: string, parameters: URLSearchParams): object | undefined {
     const customer = parameters.get('customer');
-    const listOf = (all: readonly { readonly customer: string | null }[]) => ({
-      object: 'list',
-      has_more: false,
-      data: all.filter((one) => one.customer === customer),
-    });
-    if (request === 'GET /v1/subscriptions') return listOf(this.subscriptions);
-    if (request === 'GET /v1/invoices') return listOf(this.invoices);
+    if (request === 'GET /v1/subscriptions') {
+      const embedded = this.subscriptions.map((one) => ({ ...one, items: pageOf(one.items) }));
+      return pageOf(embedded, parameters, ['customer', 'status']);
+    }
+    if (request === 'GET /v1/subscription_items')
+      return pageOf(
+        this.subscriptions.find(({ id }) => id === parameters.get('subscription'))?.items ?? [],
+        parameters,
+      );
+    if (request === 'GET /v1/invoices')
+      return pageOf([...this.invoices, ...this.subscriptionInvoices], parameters, [
+        'customer',
+        'subscription',
+        'status',
+      ]);
     if (request === 'POST /v1/invoices') {
       const metadata = { overage: parameters.get('metadata[overage]') };
       this.invoices.push({
         id: `in_${this.invoices.length}`,
         customer,
         metadata,
+        default_payment_method: parameters.get('default_payment_method'),
         status: 'draft',
         lines: { data: [] },
       });
