@@ -37,7 +37,7 @@ export interface Subscription<S extends string = string, R extends string = stri
   /** The time from which weeks, months and years count in UTC, or a day of the month or the week. */
   readonly anchor?: Bounds['anchor'] | string | readonly string[] | null;
   readonly zone?: string | null | undefined;
-  /** When `then` takes over: a time, or `period-end`. */
+  /** When `then` takes over: a time, or `period-end` if the policy's billing unit is a week, a month or a year. */
   readonly until?: Date | string | undefined;
   /** It inherits nothing from the first phase. With `{}`, the policy's default applies. */
   readonly then?: Phase | Readonly<Record<string, never>> | undefined;

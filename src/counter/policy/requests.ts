@@ -3,6 +3,7 @@
  * sorted, and a list of one item is that item. Every function throws an InvalidBounds.
  */
 import { quote } from '../../base/observe/quote.ts';
+import { CALENDAR_MS } from '../limits/calendar.ts';
 import { isObject, type Json, NAME, type Override, type Phase, type Subscription } from './assignment.ts';
 import { checkAnchors, checkLimits, checkLongestLimit } from './bounds.ts';
 import {
@@ -49,7 +50,7 @@ export function parseSubscription(policy: DefinedPolicy, json: unknown): Subscri
     ...canonical(cycle),
     ...Object.fromEntries(removed.map(({ name }) => [name, null])),
     ...(next && {
-      until: parseUntil(policy, until),
+      until: parseSubscriptionEnd(policy, until),
       // A trial may end in no subscription at all.
       then: Object.keys(next).length === 0 ? {} : parsePhase(policy, next, 'then'),
     }),
@@ -134,6 +135,17 @@ function parseUntil({ billingUnit, name }: DefinedPolicy, until: unknown): strin
   if (billingUnit !== null) return until;
   throw new InvalidBounds(
     `period-end is the end of the billing period, but the policy ${name} has no history; pass a time`,
+  );
+}
+
+/** Nobody renews by the day, so such a period ends long before the time that the customer has paid for. */
+function parseSubscriptionEnd(policy: DefinedPolicy, until: unknown): string {
+  const { billingUnit: unit, name } = policy;
+  if (until !== PERIOD_END || unit === null || CALENDAR_MS[unit] > CALENDAR_MS.day)
+    return parseUntil(policy, until);
+  throw new InvalidBounds(
+    `the policy ${name} is billed by the ${unit}, so period-end would end the subscription within the ${unit}; ` +
+      'pass the time until which the customer has paid, like 2027-02-10T00:00:00Z',
   );
 }
 

@@ -541,7 +541,10 @@ export const SCHEMAS = {
     ...closed({
       ...PHASE,
       ...removable(membersOf(CYCLE)),
-      until: { ...TEXT, description: `When \`then\` takes over: ${UNTIL}.` },
+      until: {
+        ...TEXT,
+        description: `When \`then\` takes over: ${UNTIL}. If the billing unit is a day or an hour, it must be a time.`,
+      },
       then: {
         ...closed(PHASE),
         description: "What follows `until`, in full. With `{}`, that is the policy's default.",
