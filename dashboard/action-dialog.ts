@@ -69,7 +69,7 @@ export class ActionDialog {
       this.#effect =
         body === null || isOutdated
           ? h('p', { class: 'bad' }, `Not possible: ${problem}.`)
-          : effectOf(body, customer);
+          : [effectOf(body, customer), body.warning === null ? null : h('p', { class: 'bad' }, body.warning)];
       this.#change = problem === null ? change : null;
     }
     this.#show();

@@ -30,6 +30,8 @@ export interface Grant {
   readonly left: bigint;
   /** Whether an earlier attempt had already made this change. */
   readonly replayed: boolean;
+  /** Set if the credits were granted, but the customer's current plan won't spend them. It explains why, and what to change. */
+  readonly warning?: string;
 }
 
 export interface Credits {
@@ -93,7 +95,7 @@ export function isDuplicate(grant: Grant): boolean {
 }
 
 export function grantOf(reply: Reply): Grant {
-  const { name, id, amount, expires, revoked, left } = reply.json;
+  const { name, id, amount, expires, revoked, left, warning } = reply.json;
   const grant = serializable({
     name: String(name),
     id: String(id),
@@ -102,6 +104,7 @@ export function grantOf(reply: Reply): Grant {
     revoked: revoked === null ? null : integerIn(revoked, reply),
     left: integerIn(left, reply),
     replayed: isReplayed(reply),
+    ...(typeof warning === 'string' && { warning }),
   });
   if (grant.replayed && !reply.mayReplayOwnAttempt) DUPLICATES.add(grant);
   return grant;

@@ -1,6 +1,7 @@
-/** Ordinary lives of subscribers on three real nodes. Version 1.2 billed each of them wrongly. */
+/** Ordinary lives of subscribers on three real nodes. Version 1.2 or 2.0 billed each of them wrongly. */
 import { setTimeout as stall } from 'node:timers/promises';
 import test from 'ava';
+import { NotCounted, Quorate } from '../../client/src/quorate.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { eventually, type NodeProcess } from '../cluster/processes.ts';
 import { CalendarCluster } from './calendar-cluster.ts';
@@ -19,6 +20,11 @@ const POLICIES = `policies:
       daily: { limit: [50/day, 10000/month] }
       prepaid: { limit: 0/month, lowBalance: 100 }
       metered: { limit: 0/month, overage: unlimited }
+      legacy: { limit: unlimited/month }
+      flat: { limit: [unlimited/day, 10000/month] }
+  feature: { prefix: "feature:", expire: never, history: 3, default: free, plans: { free: { limit: 5/day }, pro: { limit: 75/day } } }
+  hourly: { prefix: "hourly:", expire: never, history: 3, plans: { free: { limit: 5/hour }, pro: { limit: 75/hour } } }
+  weekly: { prefix: "weekly:", expire: never, history: 3, plans: { free: { limit: 5/week }, pro: { limit: 75/week } } }
   pool: { prefix: "pool:", expire: never, history: 2, bill: year, limit: 1000/year }
   seats: { prefix: "seats:", expire: never, default: free, plans: { free: { max: 1 }, team: { max: 10 } } }`;
 
@@ -90,6 +96,96 @@ test.serial('a metered customer spends what they have prepaid', async (t) => {
   await put('api:metered/credits/pi_1', 250_000);
   await add('api:metered', 250_000);
   t.deepEqual(await lines('api:metered'), ['metered 0/250000/0']);
+});
+
+const METERED_FORM = /unlimited\/month, so credits are never spent.* 0\/month with overage: unlimited/;
+
+test.serial('a grant warns if an unlimited allowance keeps it from being spent', async (t) => {
+  const warningOf = async (name: string, id: string) =>
+    JSON.parse(await put(`${name}/credits/${id}`, 250_000)).warning;
+  await put('api:legacy/plan', { plan: 'legacy' });
+  await put('api:unlimited/plan', { plan: 'pro', limit: 'unlimited/month' });
+  // Each request goes to another node, and the last one is a retry.
+  for (const name of ['api:legacy', 'api:unlimited'])
+    for (const id of ['pi_1', 'pi_2', 'pi_3', 'pi_1']) t.regex(await warningOf(name, id), METERED_FORM);
+  for (const subscription of [{ plan: 'metered' }, { plan: 'flat' }, { plan: 'legacy', limit: '5/month' }]) {
+    await put('api:unlimited/plan', subscription);
+    t.is(await warningOf('api:unlimited', subscription.plan), undefined);
+  }
+  t.is(JSON.parse(await cluster.succeed('DELETE /counter/api:legacy/credits/pi_3')).warning, undefined);
+
+  const { node, url } = cluster.nodes[0] as NodeProcess;
+  const { code, errors } = await quorate('credits', 'grant', 'api:legacy', 'pi_4', '5', '--node', node);
+  t.is(code, 0);
+  t.regex(errors, METERED_FORM);
+  const client = new Quorate({ nodes: [url], timeout: 60_000, attemptTimeout: 30_000 });
+  t.regex(`${(await client.grantCredits('api:legacy', 'pi_5', 5)).warning}`, METERED_FORM);
+});
+
+test.serial('policies check warns of each plan whose allowance is unlimited', async (t) => {
+  const text = await quorate('policies', 'check', cluster.policies);
+  const { warnings } = JSON.parse((await quorate('policies', 'check', cluster.policies, '--json')).output);
+  t.is(text.code, 0);
+  t.regex(text.output, /^Warning: The plan legacy of the policy api has /m);
+  t.regex(text.output, METERED_FORM);
+  t.deepEqual(text.output.match(/(?<=^Warning: ).*/gm), warnings);
+  t.is(warnings.length, 1);
+});
+
+test.serial("period-end can't end a subscription whose billing unit is a day or less", async (t) => {
+  const ending = { plan: 'pro', until: 'period-end', then: { plan: 'free' } };
+  const asksForTime = /is billed by the (day|hour), .* pass the time/;
+  const { node, url } = cluster.nodes[0] as NodeProcess;
+  const client = new Quorate({ nodes: [url], timeout: 60_000, attemptTimeout: 30_000 });
+  for (const name of ['feature:acme', 'hourly:acme']) {
+    const subscription = { plan: 'pro', anchor: '2030-03-10T00:00:00Z' };
+    await put(`${name}/plan`, subscription);
+    const query = new URLSearchParams({ subscription: JSON.stringify(ending) });
+    const expected = new URLSearchParams({ expected: JSON.stringify(subscription) });
+    for (const request of [
+      `PUT /counter/${name}/plan`,
+      `PUT /dashboard/customers/${name}/plan?${expected}`,
+      `GET /dashboard/customers/${name}/preview?${query}`,
+    ]) {
+      const { status, headers, body } = await cluster.send(request, ending);
+      t.deepEqual([status, headers.get('Quorate-Error')], [400, 'bad-request'], request);
+      t.regex(body, asksForTime);
+    }
+    await t.throwsAsync(client.setPlan(name, ending), {
+      instanceOf: NotCounted,
+      code: 'bad-request',
+      message: asksForTime,
+    });
+    const cli = await quorate(
+      'plan',
+      'set',
+      name,
+      'pro',
+      '--until',
+      'period-end',
+      '--then',
+      'free',
+      '--node',
+      node,
+    );
+    t.is(cli.code, 1);
+    t.regex(cli.errors, asksForTime);
+    t.deepEqual((await read(`${name}/plan`)).assignment, subscription);
+  }
+  const renewal = '2030-04-10T00:00:00Z';
+  t.like(await client.setPlan('feature:acme', { ...ending, until: renewal }), {
+    assignment: { until: renewal },
+  });
+  t.like(await client.setPlan('weekly:acme', { ...ending, anchor: ANCHOR }), {
+    assignment: { until: '2030-03-22T18:30:00Z' },
+  });
+});
+
+test.serial('a grant and an override can still end with the day', async (t) => {
+  const grant = await put('feature:acme/credits/today', { amount: 5, expires: 'period-end' });
+  t.like(JSON.parse(grant), { expires: '2030-03-16T00:00:00.000Z' });
+  const override = await put('feature:acme/overrides/today', { blocked: true, until: 'period-end' });
+  t.like(JSON.parse(override), { overrides: [{ until: '2030-03-16T00:00:00Z' }] });
 });
 
 test.serial("a reset doesn't free the cap on overage", async (t) => {

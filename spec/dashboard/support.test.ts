@@ -129,6 +129,18 @@ check('a mistyped grant is undone in two clicks', async (t) => {
   t.like(await read('api:acme/credits'), { left: '0', grants: [{ revoked: '700' }] });
 });
 
+check('a grant warns before it is confirmed if the allowance is unlimited', async (t) => {
+  await subscribe('api:stark', { plan: 'pro', limit: 'unlimited/month' });
+  const page = await open(t, '#/counter/api:stark');
+  await button(page, 'Grant credits').click();
+  await page.keyboard.type('700');
+  await effect(page, /^Credits 0 700$/).waitFor();
+  t.regex(
+    `${await page.getByRole('group', { name: 'Effect' }).textContent()}`,
+    /never spent.* 0\/month with overage: unlimited/,
+  );
+});
+
 check('a raise leaves a scheduled downgrade alone, and can be ended early', async (t) => {
   const subscription = {
     plan: 'pro',

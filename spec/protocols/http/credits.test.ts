@@ -213,6 +213,19 @@ for (const hasFile of [true, false]) {
   });
 }
 
+test('a grant that an unlimited allowance keeps from being spent is logged as a warning', async (t) => {
+  const warnings: unknown[] = [];
+  const { send } = await start(t, {
+    log: (level, event, fields) => void (level === 'warn' && warnings.push({ event, ...fields })),
+  });
+  await send('PUT /counter/api:a/credits/limited', '5');
+  await send('PUT /counter/api:a/plan', { plan: 'pro', limit: 'unlimited/month' });
+  const { warning } = (await send('PUT /counter/api:a/credits/g', '5')).json;
+  t.deepEqual(warnings, [
+    { event: 'credits cannot be spent', counter: 'api:a', grant: 'g', advice: warning },
+  ]);
+});
+
 test('a grant that times out is audited and counted as unknown', async (t) => {
   const [events, metrics] = [[] as unknown[], new Metrics()];
   const { summary } = await start(t, {

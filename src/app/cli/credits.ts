@@ -49,6 +49,7 @@ export function revoke(
 function report(print: Print, what: string, grant: Grant): void {
   const isOld = isDuplicate(grant);
   print(`${isOld ? 'already ' : ''}${what} (credits left: ${grant.left})`, grant);
+  if (grant.warning !== undefined) console.error(`Warning: ${grant.warning}`);
   if (grant.replayed && !isOld)
     console.error(
       'quorate: the request was retried; the ID counts once, whether this command or an earlier one used it first',

@@ -1,7 +1,7 @@
 /** `quorate policies check`, which reads the file as a node would. It contacts one only with `--node`. */
 import type { Command } from 'commander';
 import { type Assigned, endOf } from '../../counter/policy/assignment.ts';
-import { boundsJson } from '../../counter/policy/bounds.ts';
+import { boundsJson, unlimitedAllowanceWarning } from '../../counter/policy/bounds.ts';
 import { type DefinedPolicy, type Policies, planBounds, ruleOf } from '../../counter/policy/policies.ts';
 import { billingWarning, loadPolicies, removalWarning } from '../../counter/policy/reload.ts';
 import { customersOf, printable } from './customers.ts';
@@ -21,18 +21,27 @@ export async function checkPolicies(
   // QUORATE_NODE must not make an offline check depend on a cluster.
   const impact = command.getOptionValueSource('node') === 'cli' ? await impactOf(policies, node) : null;
   if (impact !== null && impact.broken.length > 0) process.exitCode = 1;
+  const warnings = [...all.flatMap(planWarnings), ...(impact?.warnings ?? [])];
   if (json)
     return console.log(
-      JSON.stringify({ file, digest, policies: all.length, plans, names: matches, ...impact }),
+      JSON.stringify({ file, digest, policies: all.length, plans, names: matches, ...impact, warnings }),
     );
   const counts = `${all.length} ${all.length === 1 ? 'policy' : 'policies'}, ${plans} ${plans === 1 ? 'plan' : 'plans'}`;
   console.log(
     [
       `${file} is valid: ${counts}, digest ${digest}`,
       ...matches.map(formatMatch),
+      ...warnings.map((warning) => `Warning: ${warning}`),
       ...(impact ? formatImpact(impact) : []),
     ].join('\n\n'),
   );
+}
+
+function planWarnings(policy: DefinedPolicy): string[] {
+  return [...policy.plans.keys()].flatMap((plan) => {
+    const { bounds } = policy.effectOf({ subscription: { plan }, overrides: [] }, Date.now());
+    return unlimitedAllowanceWarning(`The plan ${plan} of the policy ${policy.name}`, bounds) ?? [];
+  });
 }
 
 interface Impact {
@@ -93,11 +102,10 @@ function worstOf(policy: DefinedPolicy, assigned: Assigned, now: number) {
   return later.bounds.mode === 'plan unknown' ? later : policy.effectOf(assigned, now);
 }
 
-function formatImpact({ checked, broken, ignored, warnings }: Impact): string[] {
+function formatImpact({ checked, broken, ignored }: Impact): string[] {
   const unused = ignored.map(({ name, fields }) => `  ${printable(name)}: ${fields.join(', ')}`);
   const failing = broken.map(({ name, code, reason }) => `  ${printable(name)}: ${code}, because ${reason}`);
   return [
-    ...warnings.map((warning) => `Warning: ${warning}`),
     ...(unused.length > 0
       ? [
           ['These fields of subscriptions would have nothing to apply to, and be ignored:', ...unused].join(

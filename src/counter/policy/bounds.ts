@@ -1,6 +1,7 @@
 /** Converts between the fields of a request or a plan and the bounds that a counter enforces. */
 
 import { MAX_LIMITS, UNLIMITED } from '../../base/limits.ts';
+import { isAllowance } from '../accounts/account.ts';
 import type { Bounds } from '../limits/bounds.ts';
 import { anchoredCalendar, CALENDAR_MS, type CalendarUnit, unitIn } from '../limits/calendar.ts';
 import type { Limit } from '../limits/meters.ts';
@@ -67,6 +68,17 @@ export function checkLongestLimit({ limit = [] }: Fields, billingUnit: CalendarU
   throw new InvalidBounds(
     `a limit must not be longer than the billing unit, which is the ${billingUnit}, because credits could not extend it. ${HOW_TO_SELL_A_YEAR}`,
     'limit',
+  );
+}
+
+/** Null unless a plan's `bounds` have an unlimited allowance, which always pays before credits do. `subject` starts the sentence. */
+export function unlimitedAllowanceWarning(subject: string, { limits, terms }: Bounds): string | null {
+  const billing = terms?.billing;
+  if (!billing || !limits.some((limit) => limit.max === UNLIMITED && isAllowance(limit, billing)))
+    return null;
+  return (
+    `${subject} has an allowance of unlimited/${billing.unit}, so credits are never spent, and all usage is reported as included. ` +
+    `For a metered plan, in which credits pay first, use limit: 0/${billing.unit} with overage: unlimited.`
   );
 }
 

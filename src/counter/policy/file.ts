@@ -319,7 +319,7 @@ function definitionOf(name: string, json: unknown, path: Path): Definition {
     const needed =
       units.length === 0
         ? 'history'
-        : `a limit per ${billingUnit} in every plan, like unlimited/${billingUnit}`;
+        : `a limit per ${billingUnit} in every plan, like ${allowancesPer(billingUnit)}`;
     throw new Mistake([...path, 'bill'], `bill: ${billingUnit} requires ${needed}`);
   }
   for (const [plan, fields] of plans) within(pathOf(plan), () => checkLongestLimit(fields, billingUnit));
@@ -333,6 +333,10 @@ function definitionOf(name: string, json: unknown, path: Path): Definition {
   return { name, ...matcher, mode, expiry, billingUnit, defaultPlan, plans: new Map(texts) };
 }
 
+/** It doesn't suggest an unlimited allowance, under which credits are never spent. */
+const allowancesPer = (unit: CalendarUnit | undefined) =>
+  `1000/${unit}, or 0/${unit} with overage: unlimited for a metered plan`;
+
 /** The units that all plans keep history for, shortest first. With any other, a change of plan would leave a gap in the invoices. */
 function billableUnits(plans: ReadonlyMap<string, Fields>, path: Path): readonly CalendarUnit[] {
   const [first] = plans.values();
@@ -343,7 +347,9 @@ function billableUnits(plans: ReadonlyMap<string, Fields>, path: Path): readonly
     const common = units.filter((unit) => limit.some(({ period }) => period === unit));
     if (history !== undefined && common.length === 0) {
       const hasYear = [...units, ...limit.map(({ period }) => period)].includes('year');
-      const advice = hasYear ? `. ${HOW_TO_SELL_A_YEAR}` : `; add a limit like unlimited/${units.at(-1)}`;
+      const advice = hasYear
+        ? `. ${HOW_TO_SELL_A_YEAR}`
+        : `; add a limit like ${allowancesPer(units.at(-1))}`;
       throw new Mistake(
         [...path, name, 'limit'],
         `with history, all plans must share a calendar unit to bill by${advice}`,

@@ -56,7 +56,14 @@ const GRANT = {
       },
       left: LEFT,
     },
-    { replayed: REPLAYED },
+    {
+      replayed: REPLAYED,
+      warning: {
+        ...TEXT,
+        description:
+          "Only for a grant: why the customer's current plan won't spend it, in words for a person.",
+      },
+    },
   ),
 } as const;
 

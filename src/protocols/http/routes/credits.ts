@@ -4,8 +4,10 @@ import type { ErrorCode } from '../../../base/error-codes.ts';
 import { MAX_GRANTS, UNLIMITED } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
 import { creditsLeft, type GrantReport, NO_EXPIRY } from '../../../counter/accounts/credits.ts';
+import type { Assignment } from '../../../counter/limits/policy.ts';
 import { expiryJson, type GrantCredits } from '../../../counter/ops/grant.ts';
 import type { Revoke } from '../../../counter/ops/revoke.ts';
+import { unlimitedAllowanceWarning } from '../../../counter/policy/bounds.ts';
 import { INTEGER_SCHEMA, integer, YEAR_10000 } from '../../../counter/policy/syntax.ts';
 import type { Rejected } from '../../../counter/result.ts';
 import { tokenOf } from '../../../service/api/audit.ts';
@@ -119,6 +121,17 @@ function historyProblem(service: NodeService, name: string, id: string): HttpRes
   );
 }
 
+/** Why the counter `name` wouldn't spend credits under `assignment`, or null. The grant still counts, because it has been paid for. */
+export function grantWarning(
+  service: NodeService,
+  name: string,
+  assignment: Assignment | undefined,
+): string | null {
+  const plan =
+    assignment === undefined ? undefined : service.policyOf(name)?.resolve(assignment, service.now);
+  return plan ? unlimitedAllowanceWarning(`This customer's plan, ${plan.name},`, plan.bounds) : null;
+}
+
 type GrantOperation = GrantCredits | Revoke;
 
 /**
@@ -143,9 +156,16 @@ function serveGrant(call: Call, operation: GrantOperation, done: Respond): void 
     ] += 1;
     if (isRuledOut) return done(withOutcome(obstacle, 'refused'));
     audit(call, operation, reply);
+    // The grant was committed against this node's assignment, so that is current.
+    const isGranted =
+      operation.type === 'grant' && reply.type === 'applied' && reply.result.type === 'counted';
+    const warning = isGranted ? grantWarning(service, name, service.peek(name)?.assignment) : null;
+    // Most grants come from webhooks, whose responses nobody reads.
+    if (warning !== null)
+      app.log('warn', 'credits cannot be spent', { counter: name, grant: id, advice: warning });
     const response =
       reply.type === 'applied'
-        ? grantResponse(name, id, service, reply)
+        ? grantResponse(name, id, service, reply, warning)
         : reply.type === 'key error'
           ? keyProblem(reply.error, service.keyTime)
           : failureResponse(service.self, reply);
@@ -178,6 +198,7 @@ function grantResponse(
   id: string,
   { self }: NodeService,
   reply: SuccessfulReply,
+  warning: string | null,
 ): HttpResponse {
   const { result, time, isReplay } = reply;
   if (result.type !== 'counted') {
@@ -193,6 +214,7 @@ function grantResponse(
     expires: expiryJson(expires),
     revoked: taken === null ? null : `${taken}`,
     left: `${creditsLeft(result.value.account, time)}`,
+    ...(warning !== null && { warning }),
   };
   const response = jsonResponse(json, byNode(self));
   return isReplay ? replayed(response) : response;

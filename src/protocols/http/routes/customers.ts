@@ -26,6 +26,7 @@ import type { HttpResponse } from '../response.ts';
 import type { App, Call, Route } from '../route.ts';
 import { type Copy, type Details, detailsOf, readCopy } from './activity.ts';
 import { serveSet } from './counters.ts';
+import { grantWarning } from './credits.ts';
 import { DASHBOARD_TOP, onlyJson, queryPeers, textParameter } from './dashboard.ts';
 import { AFTER, nameParameter, scanning } from './lists.ts';
 import { bodyInteger, NOTE } from './parameters.ts';
@@ -182,7 +183,12 @@ export interface SearchResults {
 }
 
 /** The response of `GET /dashboard/customers/NAME/preview`. */
-export type Preview = Readonly<Record<'before' | 'after', Customer>>;
+export interface Preview {
+  readonly before: Customer;
+  readonly after: Customer;
+  /** For a grant, the one that its response would have. */
+  readonly warning: string | null;
+}
 
 function rejectionOf({ app, name }: Call): LatestRejection[] {
   const found = app.metrics.rejections.get(name);
@@ -382,15 +388,17 @@ function requirePolicy({ app, name }: Call, isEnforced: boolean): DefinedPolicy 
 }
 
 async function preview(call: Call): Promise<HttpResponse> {
-  const { app, client, name } = call;
+  const { app, client, name, args } = call;
   authorize(client, 'read', name);
   const copy = await readCopy(app, name);
   if (copy.type !== 'copy') return { ...failureResponse(app.service.self, copy), form: 'json' };
   const own = { ...copy.own, state: stateAfter(call, copy.own) };
   const changed = { ...copy, own, charged: copy.charged === copy.own ? own : copy.charged };
+  const isGrant = bodyInteger(args.get(CREDITS) ?? '0', 'credits') > 0n;
   return onlyJson({
     before: customerOf(app, name, copy),
     after: customerOf(app, name, changed),
+    warning: isGrant ? grantWarning(app.service, name, own.state.assignment) : null,
   } satisfies Preview);
 }
 
