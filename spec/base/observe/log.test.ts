@@ -28,6 +28,30 @@ test('each event is logged as one line of JSON', async (t) => {
   t.like(JSON.parse(String(line)), { level: 'info', message: 'event', id: '1', percent: '%s' });
 });
 
+const HOSTILE = 'a "b"\nforged\x1b[2J\x7f\u009b\u2028\u202e\u{e0041}é';
+const ESCAPED = String.raw`"a \"b\"\nforged\u001b[2J\u007f\u009b\u2028\u202e\udb40\udc41é"`;
+
+/** Runs `shell`, in which `$LOG` is a command that logs a counter with a hostile name. */
+async function logHostile(shell: string): Promise<string> {
+  const fields = { counter: HOSTILE, name: 'a%2Fb/k=*', advice: 'Read "this".' };
+  const program = `(await import(process.argv[1])).createLog('info', {})('info', 'event', ${JSON.stringify(fields)})`;
+  const env = { ...process.env, PROGRAM: program, LOG: `"${process.execPath}" --eval "$PROGRAM" "${LOG}"` };
+  return (await promisify(execFile)('/bin/sh', ['-c', shell], { env })).stdout;
+}
+
+const terminalTest = process.platform === 'linux' && existsSync('/usr/bin/script') ? test : test.skip;
+
+test('JSON has no raw control characters, not even those that it allows', async (t) => {
+  const line = await logHostile('eval "$LOG" 2>&1');
+  t.true(line.includes(`"counter":${ESCAPED},`), line);
+  t.is(JSON.parse(line).counter, HOSTILE);
+});
+
+terminalTest('on a terminal, a value cannot forge a line or send an escape sequence', async (t) => {
+  const line = await logHostile('script -qec "$LOG" /dev/null');
+  t.true(line.includes(`event counter=${ESCAPED} name=a%2Fb/k=* advice=Read "this".`), line);
+});
+
 test('the process keeps running when the reader of its log goes away', async (t) => {
   const child = spawn(process.execPath, ['--eval', PROGRAM, LOG]);
   t.teardown(() => child.kill());
@@ -108,12 +132,9 @@ test('the process exits even if its log is never read', async (t) => {
   t.is(await (await flood(t, 'pipe')).fail(), 70);
 });
 
-(process.platform === 'linux' && existsSync('/usr/bin/script') ? test : test.skip)(
-  'the process keeps running after Ctrl-S, and its log continues after Ctrl-Q',
-  async (t) => {
-    const { child, fail } = await flood(t, 'terminal');
-    child.stdin.write('\x11');
-    for await (const line of createInterface(child.stdout)) if (line.includes('log lines dropped')) break;
-    t.is(await fail(), 70);
-  },
-);
+terminalTest('the process keeps running after Ctrl-S, and its log continues after Ctrl-Q', async (t) => {
+  const { child, fail } = await flood(t, 'terminal');
+  child.stdin.write('\x11');
+  for await (const line of createInterface(child.stdout)) if (line.includes('log lines dropped')) break;
+  t.is(await fail(), 70);
+});

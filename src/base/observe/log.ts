@@ -1,5 +1,6 @@
 import winston from 'winston';
 import type { LogLevel } from './levels.ts';
+import { unicodeEscapes } from './quote.ts';
 import { makeNonBlocking } from './stdio.ts';
 
 const DROPPED_ADVICE = 'Nothing was reading stderr. Check the terminal or the log collector.';
@@ -12,6 +13,21 @@ export type LogFields = Readonly<
 /** Logs one line. Anything that can happen on every request must use `debug` or a throttled log. */
 export type Log = (level: LogLevel, event: string, fields?: LogFields) => void;
 
+/** The fields whose text is ours, and already quotes whatever a client sent. Any other can be a client's, like `counter`. */
+const PROSE_FIELDS = new Set(['reason', 'advice', 'stack']);
+const PLAIN_VALUE = /^[\w/][\w/.:%=*@+-]*$/;
+/** Control characters, line separators and marks that reorder text. `JSON.stringify` escapes only the first 32 of them. */
+const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}]/gu;
+
+function visibleJson(value: unknown): string {
+  return JSON.stringify(value).replace(INVISIBLE, unicodeEscapes);
+}
+
+/** A field's value on a terminal, where raw text could forge a line or send an escape sequence. */
+function shown(field: string, text: string): string {
+  return PROSE_FIELDS.has(field) || PLAIN_VALUE.test(text) ? text : visibleJson(text);
+}
+
 /** Logs to stderr: JSON lines, or human-readable lines on a terminal. */
 export function createLog(level: LogLevel, context: Readonly<Record<string, unknown>>): Log {
   const { combine, timestamp, printf, colorize } = winston.format;
@@ -19,13 +35,13 @@ export function createLog(level: LogLevel, context: Readonly<Record<string, unkn
     colorize(),
     timestamp({ format: 'HH:mm:ss.SSS' }),
     printf(({ timestamp: time, level: colored, message, ...fields }) => {
-      const rest = Object.entries(fields).map(([key, value]) => `${key}=${String(value)}`);
+      const rest = Object.entries(fields).map(([key, value]) => `${key}=${shown(key, String(value))}`);
       return [time, colored, message, ...rest].join(' ');
     }),
   );
   // The time, level and event come first, because people read these lines too.
   const json = printf(({ timestamp: time, level: at, message, ...fields }) =>
-    JSON.stringify({ timestamp: time, level: at, message, ...fields }),
+    visibleJson({ timestamp: time, level: at, message, ...fields }),
   );
   const logger = winston.createLogger({
     level,
