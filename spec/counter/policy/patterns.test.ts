@@ -3,7 +3,8 @@ import test from 'ava';
 import fc from 'fast-check';
 import { MAX_NAME_BYTES, MAX_POLICIES } from '../../../src/base/limits.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
-import type { Policies } from '../../../src/counter/policy/policies.ts';
+import { namePart, ruleFor } from '../../../src/counter/policy/patterns.ts';
+import { type Policies, ruleOf } from '../../../src/counter/policy/policies.ts';
 import { counterName } from '../../../src/protocols/grpc/descriptors.ts';
 import { rateLimitClient } from '../../protocols/grpc/rate-limit-client.ts';
 import { serveGrpc } from '../../protocols/grpc/serve.ts';
@@ -123,6 +124,51 @@ test('no value selects the policy of another value, or escapes its own', (t) => 
     { numRuns: 1_000, seed: 1 },
   );
   t.pass();
+});
+
+test('%2A stands for an asterisk in a domain or a key, and a long key is written as its digest', (t) => {
+  const long = 'k'.repeat(129);
+  const policies = fileOf({
+    star: 'edge/host%2F%2A=*',
+    percent: 'edge/host%2F%252A=*',
+    long: `${counterName('edge', entriesOf({ [long]: '' }))}*`,
+    domain: '%2A/k=*',
+  });
+  t.deepEqual(
+    ['host/*', 'host/%2A', 'host/a', long, `${long}k`].map((key) => policyFor(policies, { [key]: 'a' })),
+    ['star', 'percent', undefined, 'long', undefined],
+  );
+  t.is(policies.match('*/k=a')?.name, 'domain');
+  t.deepEqual(policies.all.slice(0, 1).map(ruleOf), [['name', 'edge/host%2F%2A=*']]);
+});
+
+test('the suggested rule matches its descriptor, whatever the domain and the entries are', (t) => {
+  const digest = `sha256=${'0'.repeat(32)}`;
+  const piece = fc.constantFrom(...'/=%*"\'\\ #:,{a\n\0\x1b\u2028é😀', '%2A', '%2F', 'sha256', digest);
+  const bytes = fc
+    .oneof(
+      fc.string({ unit: piece, maxLength: 4 }),
+      fc.tuple(piece, fc.nat(130)).map(([one, count]) => one.repeat(count)),
+      fc.constant([0xff]),
+    )
+    .map((one) => Buffer.from(one));
+  const entry = fc.record({ key: bytes, value: bytes });
+  const entries = fc.oneof(
+    fc.array(entry, { maxLength: 3 }),
+    fc.array(entry, { maxLength: 15, size: 'max' }),
+  );
+  const fields = new Set<string>();
+  fc.assert(
+    fc.property(bytes.map(namePart), entries, (domain, entries) => {
+      const keys = entries.map(({ key }) => namePart(key));
+      const rule = ruleFor(domain, keys);
+      fields.add(Object.keys(rule).join());
+      const policies = fileOf({ rule });
+      return policies.match(counterName(domain, entries, policies))?.name === 'rule';
+    }),
+    { numRuns: 500, seed: 1 },
+  );
+  t.deepEqual([...fields].sort(), ['name', 'prefix']);
 });
 
 test("/gateway's ID can stand for a value, but can't select another policy", async (t) => {

@@ -24,7 +24,8 @@ export function digestOf(bytes: Buffer): string {
 
 const DIGEST = /^sha256=[0-9a-f]{32}$/;
 const SOME_DIGEST = digestOf(Buffer.alloc(0));
-const KEY = /((?:^|\/)[^/=]*=)/;
+/** The key may be a digest, which has an `=` of its own. */
+const KEY = /((?:^|\/)(?:sha256=[0-9a-f]{32}|[^/=]*)=)/;
 
 /** A name, split at its keys. */
 export interface Pattern {
@@ -55,9 +56,12 @@ export function parsePattern(text: string): Pattern {
   const { keys, values } = split(text);
   if ([...keys, ...values.filter((value) => value !== '*')].some((part) => part.includes('*')))
     throw new InvalidBounds(
-      `* must be a whole value, as in edge/user=*/path=/login; got ${quote(text)}. Use prefix to match the start of a name, or %2A for an asterisk in a value`,
+      `* must be a whole value, as in edge/user=*/path=/login; got ${quote(text)}. Use prefix to match the start of a name, or %2A for a literal asterisk`,
     );
-  const pattern = { keys, values: values.map((value) => (value === '*' ? null : escaped(value))) };
+  const pattern = {
+    keys: keys.map((key) => key.replaceAll('%2A', '*')),
+    values: values.map((value) => (value === '*' ? null : escaped(value))),
+  };
   if (Buffer.byteLength(filled(pattern, () => SOME_DIGEST)) <= MAX_NAME_BYTES) return pattern;
   throw new InvalidBounds(
     `name must be at most ${MAX_NAME_BYTES} bytes once it is escaped, where each * counts as ${SOME_DIGEST.length}`,
@@ -71,7 +75,25 @@ export function filled({ keys, values }: Pattern, valueAt: (position: number) =>
 
 /** The canonical text, which `parsePattern` accepts. */
 export function patternText({ keys, values }: Pattern): string {
-  return filled({ keys, values: values.map((value) => value?.replaceAll('*', '%2A') ?? null) }, () => '*');
+  const literal = (text: string) => text.replaceAll('*', '%2A');
+  return filled(
+    { keys: keys.map(literal), values: values.map((value) => value && literal(value)) },
+    () => '*',
+  );
+}
+
+/**
+ * The field of a policy that matches the descriptors with this domain and these keys, whatever their values. It is a `name`,
+ * unless that would be too long for the file. The arguments are results of `namePart`.
+ */
+export function ruleFor(domain: string, keys: readonly string[]): { name: string } | { prefix: string } {
+  const [first, ...rest] = keys.map((key) => `/${key}=`);
+  const start = domain + (first ?? '');
+  const name = patternText({ keys: [start, ...rest], values: keys.map(() => null) });
+  if (Buffer.byteLength(name) + keys.length * (SOME_DIGEST.length - 1) <= MAX_NAME_BYTES) return { name };
+  // A counter's name that is too long ends in a digest, so a prefix must stop before that.
+  const isKept = Buffer.byteLength(`${start}/${SOME_DIGEST}`) <= MAX_NAME_BYTES;
+  return { prefix: isKept ? start : `${domain}/` };
 }
 
 /** The values in a name, or in the start of one. */

@@ -9,13 +9,14 @@ import type { Log } from '../../base/observe/log.ts';
 import { Gate } from '../../base/overload/gate.ts';
 import { Pool } from '../../base/overload/pool.ts';
 import { MEMORY } from '../../base/runtime/memory.ts';
-import { type Gateway, gatewayLogs } from '../../service/api/decision.ts';
+import { gatewayLogs } from '../../service/api/decision.ts';
 import { OVERLOADED } from '../../service/api/reasons.ts';
 import type { Api } from '../../service/api/service.ts';
 import type { Client } from '../../service/auth/access.ts';
+import type { ProtocolMetrics } from '../../service/statistics/metrics.ts';
 import { CALL_BYTES, type GrpcCall, type GrpcFailure, overloadFailure } from './call.ts';
 import type { GrpcRespond, Method } from './dispatcher.ts';
-import { type RateLimitRequest, shouldRateLimit } from './rate-limit.ts';
+import { type RateLimitRequest, shouldRateLimit, unmatchedReporter } from './rate-limit.ts';
 
 /** The tags and lengths in a request. Each entry of a descriptor has six. */
 const MAX_GRPC_VARINTS = 32_768;
@@ -24,7 +25,8 @@ export const MAX_GRPC_HEALTH_BYTES = 1_024;
 /** The share of the gRPC buffers for calls that wait for the cluster, even if they were canceled. */
 const GRPC_IN_FLIGHT_SHARE = 0.5;
 
-export interface MethodOptions extends Api, Pick<Gateway, 'metrics'> {
+export interface MethodOptions extends Api {
+  readonly metrics: ProtocolMetrics;
   readonly log: Log;
   readonly gate?: Gate;
   /** Called for each call that is shed. */
@@ -124,13 +126,14 @@ function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
   const { service, metrics, inFlightLimit = MEMORY.grpcBytes * GRPC_IN_FLIGHT_SHARE } = options;
   const { gate = new Gate(), onShed, onError } = options;
   const logs = gatewayLogs(options.log);
+  const onUnmatched = unmatchedReporter(metrics.policies, options.log);
   const pool = new Pool('bytes in flight', sharesOf(inFlightLimit));
   return (request, done, call, length) => {
     const client = call.client as Client;
     if (pool.refusal(client) !== null) return done(overloadFailure(service, TOO_MANY_CALLS));
     const descriptors = Math.min(request.descriptors.length, MAX_DESCRIPTORS_PER_CALL);
     const bytes = CALL_BYTES + 2 * length + descriptors * DESCRIPTOR_BYTES;
-    const context = { service, client, execute: client.limit(options), metrics, logs };
+    const context = { service, client, execute: client.limit(options), metrics, logs, onUnmatched };
     pool.add(client, bytes);
     const respond: GrpcRespond = (failure, response) => {
       gate.leave(ticket);

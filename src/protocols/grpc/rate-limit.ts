@@ -1,11 +1,13 @@
 /** Envoy's rate limit service (docs/envoy.md). Each descriptor becomes one addition or one read, and those that are billed go last. */
 import { status } from '@grpc/grpc-js';
 import { MAX_ALL_OR_NOTHING, MAX_DESCRIPTORS_PER_CALL } from '../../base/limits.ts';
+import type { Log } from '../../base/observe/log.ts';
 import { quote } from '../../base/observe/quote.ts';
+import { throttled } from '../../base/observe/throttle.ts';
 import { UNBOUNDED } from '../../counter/limits/bounds.ts';
 import type { Policy } from '../../counter/limits/policy.ts';
 import { type Add, plainAdd } from '../../counter/ops/add.ts';
-import { namePart } from '../../counter/policy/patterns.ts';
+import { namePart, ruleFor } from '../../counter/policy/patterns.ts';
 import {
   check,
   checkTogether,
@@ -18,6 +20,7 @@ import {
 import { shadowName } from '../../service/api/names.ts';
 import { policyRejection } from '../../service/api/policies.ts';
 import type { Client } from '../../service/auth/access.ts';
+import type { PolicyMetrics } from '../../service/statistics/policy-metrics.ts';
 import { type GrpcFailure, overloadFailure } from './call.ts';
 import { counterName, type Descriptor, overrideBounds } from './descriptors.ts';
 import {
@@ -43,11 +46,21 @@ export interface RateLimitRequest {
 export interface RateLimitContext extends Gateway {
   /** The authenticated caller. */
   readonly client: Client;
+  readonly onUnmatched: OnUnmatched;
+}
+
+/** Called for each descriptor that has neither a policy nor a limit of its own. */
+type OnUnmatched = (source: Source) => void;
+
+/** The descriptor that a hit came from. `domain` is the result of `namePart`. */
+interface Source extends Pick<Descriptor, 'entries'> {
+  readonly domain: string;
 }
 
 /** What one descriptor asks for. With an amount of 0, it reads the counter, and `add` only supplies the bounds. */
 interface Hit extends GatewayCheck {
   readonly policy: Policy | null;
+  readonly source: Source;
 }
 
 /** The sum of the billed `hits` of one counter. */
@@ -151,7 +164,7 @@ function hitsOf(
     const add = isNegativeHits ? refundOf(charge, policy) : charge;
     const details = whyForbidden(counter, add, context);
     if (details !== null) return { code: status.PERMISSION_DENIED, details };
-    hits.push({ counter, policy, add });
+    hits.push({ counter, policy, add, source: { domain: prefix, entries } });
   }
   return hits;
 }
@@ -187,10 +200,31 @@ function perform(
 }
 
 /** A descriptor without a limit leaves its counter alone, but a shadow policy still judges it. */
-function unlimited({ counter, add }: Hit, { service, client }: RateLimitContext, done: () => void): void {
-  if (service.shadowOf(counter) === null || isQuery(add)) return void done();
+function unlimited({ counter, add, source }: Hit, context: RateLimitContext, done: () => void): void {
+  const { service, client, onUnmatched } = context;
+  const shadow = service.shadowOf(counter);
+  if (shadow === null) onUnmatched(source);
+  if (shadow === null || isQuery(add)) return void done();
   const mayWrite = service.peek(shadowName(counter))?.value.exists || client.mayCreateShadow(counter);
   service.shadow.judgeOnly(counter, add, mayWrite, client, done);
+}
+
+/** The distinct rules that a node suggests per minute. */
+export const MAX_LOGGED_UNMATCHED = 32;
+const UNMATCHED_ADVICE =
+  'These descriptors are admitted without a limit. To limit them, paste this name or prefix into a policy, with its escapes.';
+
+/**
+ * Counts unmatched descriptors, and logs the rule that they lack. The rule has no values, because end users choose those, and
+ * one may be a secret. The metric has no labels, because a caller can make up any number of domains and keys.
+ */
+export function unmatchedReporter(metrics: PolicyMetrics, log: Log): OnUnmatched {
+  const throttledLog = throttled(log, { by: ['name', 'prefix'], maxKinds: MAX_LOGGED_UNMATCHED });
+  return ({ domain, entries }) => {
+    metrics.unmatchedDescriptors += 1;
+    const keys = entries.map(({ key }) => namePart(key));
+    throttledLog('warn', 'descriptor has no policy', { ...ruleFor(domain, keys), advice: UNMATCHED_ADVICE });
+  };
 }
 
 const SOFT_ADVICE =

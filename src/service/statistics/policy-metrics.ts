@@ -25,6 +25,8 @@ export class PolicyMetrics implements PolicyEvents {
   /** The writes that a shadow policy would rule out whatever their amounts, by policy. */
   readonly conflicts = new Map<string, number>();
   unknownPlans = 0;
+  /** The gRPC descriptors that had neither a policy nor a limit of their own. */
+  unmatchedDescriptors = 0;
   #plans = 0;
 
   countDecision({ result, resolved }: Decided): void {

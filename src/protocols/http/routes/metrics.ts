@@ -104,7 +104,7 @@ function holdMetrics({ holds, credits, allOrNothing }: ProtocolMetrics): readonl
 }
 
 function decisionMetrics({ policies }: Metrics): readonly Metric[] {
-  const { decisions, thresholds, conflicts, unknownPlans } = policies;
+  const { decisions, thresholds, conflicts, unknownPlans, unmatchedDescriptors } = policies;
   return [
     counter(
       'quorate_policy_decisions_total',
@@ -124,6 +124,11 @@ function decisionMetrics({ policies }: Metrics): readonly Metric[] {
       'quorate_plan_unknown_total',
       'Total number of requests that failed with plan-unknown.',
       unknownPlans,
+    ),
+    counter(
+      'quorate_unmatched_descriptors_total',
+      'Total number of gRPC descriptors that had neither a policy nor a limit of their own.',
+      unmatchedDescriptors,
     ),
     counter(
       'quorate_thresholds_crossed_total',
