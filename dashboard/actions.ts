@@ -139,7 +139,7 @@ const raisable = (customer: Customer) =>
 
 const dayOf = (time: number) => new Date(time).toISOString().slice(0, 'YYYY-MM-DD'.length);
 
-/** By default, a raise neither ends within a long period, which would block the customer again, nor reaches into the next one. */
+/** By default, a raise neither ends within a long period, which would get the customer rejected again, nor reaches into the next one. */
 function usualEnd(customer: Customer, policy: string): number {
   const { time } = customer;
   const left = limitsOf(customer).find((limit) => limit.policy === policy)?.resetsInMs;

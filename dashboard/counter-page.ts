@@ -26,7 +26,7 @@ import {
 import { type Child, h, render, textTable, wrappable } from './dom.ts';
 import { count, duration, escapeName, plural } from './format.ts';
 import { type FromNodes, MAX_RANGE_MS } from './model.ts';
-import { instant, LIMIT_HEADINGS, remainingText } from './plan.ts';
+import { instant, LIMIT_HEADINGS, limitRow } from './plan.ts';
 import { plot } from './plot.ts';
 import { customerPath, type Loaded, load } from './request.ts';
 
@@ -103,11 +103,6 @@ export class CounterPage {
     this.#name = name;
     this.#path = `/counter/${encodeURIComponent(name)}`;
     this.#show();
-  }
-
-  /** Null until the page has loaded. */
-  get isCustomer(): boolean | null {
-    return this.#report?.body ? this.#report.body.customer.plan !== null : null;
   }
 
   /** The details are a local read, which succeeds even on a node that is missing writes. */
@@ -202,7 +197,7 @@ export class CounterPage {
       plan === null
         ? plot(chart, () => this.#show())
         : h('section', { 'aria-label': 'Verdict' }, verdictBox(report, this.#isStale), this.#actions(report)),
-      section('Limits', limits.length === 0 || !customer.isKnown ? null : metersTable(limits)),
+      section('Limits', limits.length === 0 || !customer.isKnown ? null : metersTable(limits, customer)),
       section('Plan and credits', customer.isKnown ? planFacts(customer) : null),
       section(
         'Under other policies',
@@ -397,18 +392,19 @@ function formOf(event: SubmitEvent): FormData {
   return new FormData(event.currentTarget as HTMLFormElement);
 }
 
-function metersTable(meters: readonly Meter[]): Child {
-  const cells = ({ policy, used, held, max, remaining, resetsInMs, unlimited }: Meter) => [
-    policy,
-    ...[used, held].map(wrappable),
-    ...[max, remaining].map((amount) =>
-      unlimited || (amount !== null && remainingText(amount) === 'unlimited')
-        ? 'unlimited'
-        : wrappable(amount),
-    ),
-    resetsInMs === null ? '–' : duration(resetsInMs),
-  ];
+/** Pass the `customer` if the meters are the limits of its plan. */
+function metersTable(meters: readonly Meter[], customer?: Customer): Child {
+  const cells = (meter: Meter) => {
+    const limit = meter.unlimited ? { ...meter, max: 'unlimited', remaining: 'unlimited' } : meter;
+    return limitRow(limit, customer?.plan ?? null, customer?.periods ?? []).map(amountWithNote);
+  };
   return textTable(LIMIT_HEADINGS, meters.map(cells));
+}
+
+/** Puts the parenthesis of a cell like "6,500 (5,500 from credits)" in small print. */
+function amountWithNote(cell: string): Child {
+  const [amount = '', note] = cell.split(/(?= \()/);
+  return [wrappable(amount), note === undefined ? null : h('small', { class: 'beyond' }, note)];
 }
 
 function scroller(label: string, kind: string, table: Child): Child {

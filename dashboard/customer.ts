@@ -9,6 +9,7 @@ import {
   type PlanBounds,
   pastPeriodRows,
   type Subscription,
+  splitUsage,
   UNKNOWN_PLAN,
   type Verdict,
   verdictOf,
@@ -61,13 +62,23 @@ export function periodOf(policy: string): string {
       : `per ${policy.replace(/^1([smh])$/, (_, unit: 's' | 'm' | 'h') => ({ s: 'second', m: 'minute', h: 'hour' })[unit])}`;
 }
 
-export function usageBar({ policy, used, held, max }: Meter): Child {
+/** The bar has only the usage that counts against the limit. What credits and overage paid for follows it. */
+export function usageBar(limit: Meter, { plan, periods }: Customer): Child {
+  const { policy, held, max } = limit;
+  const { own, beyond } = splitUsage(limit, plan, periods);
+  if (max === '0' && own === '0' && beyond !== '') return beyond;
+  const plus = beyond === '' ? null : h('small', { class: 'beyond' }, `plus ${beyond}`);
   if (max === null || max === '0')
-    return [wrappable(used), h('small', {}, ` ${max === null ? 'of unlimited' : 'used, none included'}`)];
+    return [
+      wrappable(own),
+      h('small', {}, ` ${max === null ? 'of unlimited' : 'used, none included'}`),
+      plus,
+    ];
   return [
-    wrappable(used),
+    wrappable(own),
     h('small', {}, ' of ', wrappable(max), ` ${periodOf(policy)}`),
-    h('progress', { value: Number(used) + Number(held), max: Number(max), 'aria-hidden': 'true' }),
+    h('progress', { value: Number(own) + Number(held), max: Number(max), 'aria-hidden': 'true' }),
+    plus,
   ];
 }
 

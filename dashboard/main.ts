@@ -1,12 +1,12 @@
 import type { ClusterTop } from '../src/protocols/http/routes/dashboard.ts';
 import { charts } from './charts.ts';
+import { CounterList } from './counter-list.ts';
 import { CounterPage, counterIn } from './counter-page.ts';
-import { CounterList } from './counters.ts';
-import { CustomerList } from './customers.ts';
 import { type Child, h, render } from './dom.ts';
 import { diagnose, type Finding } from './health.ts';
 import { type History, mergeHistories } from './history.ts';
 import { type ClusterStatus, type FromNodes, MAX_GAP_MS, Model, type View } from './model.ts';
+import { NodeValues } from './node-values.ts';
 import { diagram, footer, health, lost, membership, nodesTable, SEVERITIES } from './overview.ts';
 import { policiesTable } from './policies.ts';
 import { rankings } from './rankings.ts';
@@ -16,13 +16,13 @@ import { load, poll } from './request.ts';
 const STATUS_INTERVAL_MS = 200;
 /** Larger clusters are polled less often, because their responses are larger. */
 const STATUS_INTERVAL_PER_NODE_MS = 40;
-const COUNTERS_INTERVAL_MS = 1_000;
+const VALUES_INTERVAL_MS = 1_000;
 const RANKINGS_INTERVAL_MS = 3_000;
-const VIEWS = { customers: 'Customers', cluster: 'Cluster' } as const;
+const VIEWS = { counters: 'Counters', cluster: 'Cluster' } as const;
 
 const model = new Model();
 const counters = new CounterList(byId('counters'));
-const customers = new CustomerList(byId('customers'));
+const nodeValues = new NodeValues(byId('node-values'));
 let view: View | null = null;
 /** When `view` was loaded, as a Unix time in milliseconds. */
 let updatedAt = Date.now();
@@ -70,8 +70,7 @@ function redraw(): void {
 function viewLinks(finding: Finding | undefined): Child {
   const hasWarning = finding?.severity === 'warning' && shown !== 'cluster';
   const warning = hasWarning ? h('span', { class: 'badge bad', title: finding.headline }, 'Warning') : null;
-  const current =
-    shown ?? (counterPage?.isCustomer ? 'customers' : counterPage?.isCustomer === false ? 'cluster' : null);
+  const current = counterPage === null ? shown : 'counters';
   return Object.entries(VIEWS).map(([name, label]) =>
     h(
       'a',
@@ -98,7 +97,6 @@ async function refreshStatus(): Promise<void> {
 }
 
 const hasCluster = () => view !== null && view.nodes.length > 0;
-const hasPolicies = () => Boolean(view?.cluster.own.policies);
 
 /** The history is large, so it is loaded only at first and after a gap. The status polls continue it. */
 async function refreshHistory(): Promise<void> {
@@ -109,32 +107,32 @@ async function refreshHistory(): Promise<void> {
   else model.backfill(mergeHistories(body, performance.now()));
 }
 
-async function refreshCounters(): Promise<void> {
-  if (hasCluster()) await (shown === 'cluster' ? counters.refresh(view?.nodes) : counterPage?.refresh());
+async function refreshValues(): Promise<void> {
+  if (hasCluster()) await (shown === 'cluster' ? nodeValues.refresh(view?.nodes) : counterPage?.refresh());
 }
 
-async function refreshCustomers(): Promise<void> {
-  if (hasCluster() && shown === 'customers') await customers.refresh(hasPolicies());
+async function refreshList(): Promise<void> {
+  if (hasCluster() && shown === 'counters') await counters.refresh();
 }
 
 async function refreshRankings(): Promise<void> {
   if (!hasCluster() || shown !== 'cluster') return;
   const top = await load<ClusterTop>('/dashboard/top');
   render(byId('rankings'), rankings(top));
-  if (top.body !== null) counters.restrictTo(top.body.prefixes);
+  if (top.body !== null) nodeValues.restrictTo(top.body.prefixes);
 }
 
 function refreshContent(): void {
-  void refreshCounters();
-  void refreshCustomers();
+  void refreshValues();
+  void refreshList();
   void refreshRankings();
   void refreshHistory();
 }
 
 function viewIn(hash: string): typeof shown {
-  if (hash === '#/customers' || hash === '#/cluster') return hash === '#/cluster' ? 'cluster' : 'customers';
+  if (hash === '#/counters' || hash === '#/cluster') return hash === '#/cluster' ? 'cluster' : 'counters';
   if (view === null) return null;
-  return hasCluster() && hasPolicies() ? 'customers' : 'cluster';
+  return hasCluster() ? 'counters' : 'cluster';
 }
 
 function navigate(): void {
@@ -145,7 +143,7 @@ function navigate(): void {
   byId('counter').replaceChildren(...(counterPage === null ? [] : [counterPage.element]));
   if (shown !== 'cluster') scrollTo(0, 0);
   counterPage?.element.querySelector('h1')?.focus({ preventScroll: true });
-  if (shown === 'customers') byId('customers').querySelector('input')?.select();
+  if (shown === 'counters') byId('counters').querySelector('input')?.select();
   redraw();
   refreshContent();
 }
@@ -155,7 +153,7 @@ navigate();
 void poll(refreshStatus, () =>
   Math.max(STATUS_INTERVAL_MS, STATUS_INTERVAL_PER_NODE_MS * (view?.nodes.length ?? 0)),
 );
-void poll(refreshHistory, () => COUNTERS_INTERVAL_MS);
-void poll(refreshCounters, () => COUNTERS_INTERVAL_MS);
-void poll(refreshCustomers, () => RANKINGS_INTERVAL_MS);
+void poll(refreshHistory, () => VALUES_INTERVAL_MS);
+void poll(refreshValues, () => VALUES_INTERVAL_MS);
+void poll(refreshList, () => RANKINGS_INTERVAL_MS);
 void poll(refreshRankings, () => RANKINGS_INTERVAL_MS);

@@ -51,8 +51,15 @@ export interface Verdict {
 }
 
 const CONSEQUENCES = {
-  enforce: 'Blocked',
+  enforce: 'Calls are rejected',
   soft: 'Over the limit (soft mode: writes are counted, but gateways reject)',
+  shadow: 'Calls would be rejected (shadow mode)',
+};
+
+/** Only a customer whom someone has blocked is called that, because the remedy differs from that for a limit. */
+const CONSEQUENCES_OF_BLOCK = {
+  enforce: 'Blocked',
+  soft: 'Blocked (soft mode: costs are counted, but holds and gateways reject)',
   shadow: 'Would be blocked (shadow mode)',
 };
 
@@ -114,7 +121,7 @@ export function listFields(fields: object | null, empty = 'none'): string {
 const RELEVANT_MS = { rate: 600_000, amount: 86_400_000 };
 
 /**
- * Whether the customer is blocked, by which limits, and until when. `now` is a Unix time in milliseconds. Only the latest
+ * Whether the customer's calls are rejected, by which limits, and until when. `now` is a Unix time in milliseconds. Only the latest
  * `rejection` can tell that calls fail although something is left.
  */
 export function verdictOf(
@@ -133,10 +140,6 @@ export function verdictOf(
   const end = Date.parse((assignment as Subscription | null)?.until ?? '');
   const change = end > now ? ` The subscription changes at ${instant(end, 'UTC')} UTC.` : '';
   if (blocked) {
-    const consequence =
-      mode === 'soft'
-        ? 'Blocked (soft mode: costs are counted, but holds and gateways reject)'
-        : CONSEQUENCES[mode];
     const blocks = overrides
       .filter((one) => one.blocked)
       .map(
@@ -145,12 +148,12 @@ export function verdictOf(
       );
     return {
       cause: 'Blocked',
-      text: `${consequence}: ${blocks.join('; ') || 'the plan or the subscription has "blocked"'}.${change}`,
+      text: `${CONSEQUENCES_OF_BLOCK[mode]}: ${blocks.join('; ') || 'the plan or the subscription has "blocked"'}.${change}`,
     };
   }
   const finite = limits.filter((limit) => roomIn(limit) !== null).sort(byRoom);
   const [tightest] = finite;
-  if (tightest === undefined) return { cause: null, text: 'Not blocked: the plan is unlimited.' };
+  if (tightest === undefined) return { cause: null, text: 'Calls are accepted: the plan is unlimited.' };
   const allowance = limits.find(({ policy }) => policy === bill);
   const full = limits.filter(({ remaining }) => remaining === '0');
   const lasting = full.includes(allowance as LimitUsage) ? allowance : full.find((one) => !isRate(one));
@@ -166,7 +169,7 @@ export function verdictOf(
     const pace = rate === undefined ? '' : `, at a rate of ${rate}`;
     return {
       cause: null,
-      text: `Not blocked: the plan has ${room}${pace}.${beyondAllowance(allowance, overage, periods)}`,
+      text: `Calls are accepted: the plan has ${room}${pace}.${beyondAllowance(allowance, overage, periods)}`,
     };
   }
   const reasons = full.map((limit) =>
@@ -174,7 +177,10 @@ export function verdictOf(
   );
   const extras =
     overage === undefined ? 'the plan has no overage' : `the overage of ${digits(overage)} is used up too`;
-  const rest = allowance?.remaining === '0' ? ` No credits are available, and ${extras}.` : '';
+  const rest =
+    allowance?.remaining === '0'
+      ? `${whoPaid(allowance, periods)} No credits are available, and ${extras}.`
+      : '';
   return {
     cause: causeOf(lasting, allowance, periods),
     limit: (lasting ?? tightest).policy,
@@ -272,6 +278,44 @@ function ownRoom(limit: LimitUsage, periods: readonly Period[]): bigint {
   return BigInt(`${limit.max}`) - BigInt(limit.used) + paidBeyond(limit, periods).total;
 }
 
+/** The part of a limit's `remaining` that needs neither credits nor overage. */
+function ownRemainder(limit: LimitUsage, periods: readonly Period[]): bigint {
+  const rest = ownRoom(limit, periods) - BigInt(limit.held);
+  return rest > 0n ? rest : 0n;
+}
+
+/** A sentence about the usage that the allowance didn't pay for, with a leading space, or the empty string. */
+function whoPaid(allowance: LimitUsage, periods: readonly Period[]): string {
+  const { credited, over, total } = paidBeyond(allowance, periods);
+  const payer = over <= 0n ? 'Credits' : credited > 0n ? 'Credits and overage' : 'Overage';
+  return total > 0n ? ` ${payer} paid for ${digits(`${total}`)} of the ${digits(allowance.used)} used.` : '';
+}
+
+/**
+ * Splits a limit's `used` into the amount that counts against its `max`, and a phrase for the rest, like "5,500 from credits".
+ * The phrase is empty if there is no rest.
+ */
+export function splitUsage(limit: LimitUsage, plan: Plan | null, periods: readonly Period[]) {
+  const { credited, over } = paidBeyond(limit, limit.policy === plan?.bill ? periods : []);
+  // A refund can make a part negative.
+  const parts = Object.entries({ credits: credited, overage: over }).filter(([, amount]) => amount > 0n);
+  const own = parts.reduce((rest, [, amount]) => rest - amount, BigInt(limit.used));
+  return {
+    own: `${own > 0n ? own : 0n}`,
+    beyond: parts.map(([payer, amount]) => `${digits(`${amount}`)} from ${payer}`).join(', '),
+  };
+}
+
+/** The part of a limit's `remaining` that is beyond its `max`, like "500 from credits", or the empty string. */
+function remainingBeyond(limit: LimitUsage, plan: Plan | null, periods: readonly Period[]): string {
+  if (limit.policy !== plan?.bill || remainingText(limit.remaining) === 'unlimited') return '';
+  const extra = BigInt(`${limit.remaining}`) - ownRemainder(limit, periods);
+  const { overage }: PlanBounds = plan.bounds ?? {};
+  return extra > 0n
+    ? `${digits(`${extra}`)} from ${overage === undefined ? 'credits' : 'credits and overage'}`
+    : '';
+}
+
 /** Explains why more remains than the allowance less what is used, if so. */
 function beyondAllowance(
   allowance: LimitUsage | undefined,
@@ -279,15 +323,9 @@ function beyondAllowance(
   periods: readonly Period[],
 ): string {
   if (!allowance?.max || !allowance.remaining || allowance.max === 'unlimited') return '';
-  const paid = paidBeyond(allowance, periods);
-  const rest = ownRoom(allowance, periods) - BigInt(allowance.held);
-  const own = rest > 0n ? rest : 0n;
+  const own = ownRemainder(allowance, periods);
   const extra = BigInt(allowance.remaining) - own;
-  const payer = paid.over <= 0n ? 'Credits' : paid.credited > 0n ? 'Credits and overage' : 'Overage';
-  const earlier =
-    own > 0n && paid.total > 0n
-      ? ` ${payer} paid for ${digits(`${paid.total}`)} of the ${digits(allowance.used)} used.`
-      : '';
+  const earlier = whoPaid(allowance, periods);
   if (extra <= 0n) return earlier;
   if (allowance.max === '0')
     return overage === 'unlimited'
@@ -327,6 +365,21 @@ interface Period {
 }
 
 export const LIMIT_HEADINGS = ['Limit', 'Used', 'Held', 'Maximum', 'Remaining', 'Resets in'];
+
+/** The cells of a limit. `plan` is null unless it is one of a plan's, whose usage and remainder can exceed its maximum. */
+export function limitRow(limit: LimitUsage, plan: Plan | null, periods: readonly Period[]): string[] {
+  const { policy, used, held, max, remaining, resetsInMs } = limit;
+  const withNote = (amount: string, note: string) => (note === '' ? amount : `${amount} (${note})`);
+  return [
+    policy,
+    withNote(digits(used), splitUsage(limit, plan, periods).beyond),
+    digits(held),
+    max === null ? '–' : digits(max),
+    remaining === null ? '–' : withNote(remainingText(remaining), remainingBeyond(limit, plan, periods)),
+    resetsInMs === null ? '–' : duration(resetsInMs),
+  ];
+}
+
 export const PERIOD_HEADINGS = [
   'Past period',
   'Start',

@@ -255,12 +255,15 @@ test.serial(
     t.is(results.filter(({ status }) => status === 'fulfilled').length, 15);
     t.like(await quorate.revokeCredits('api:g', 'pi_1'), { revoked: 0n, left: 0n });
     t.like((await quorate.usage('api:g')).periods, [{ included: 10n, credited: 5n, over: 0n }]);
+    const { output } = await run('plan show api:g');
+    t.regex(output, /^year +15 \(5 from credits\) +0 +10 +0 /m);
+    t.notRegex(output, /blocked/i);
   },
 );
 
 test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
   const { output } = await run('plan show api:r/1');
-  t.regex(output, /^Blocked: the limit of 10\/year is used up until \d{4}-01-01 00:00:00 UTC/);
+  t.regex(output, /^Calls are rejected: the limit of 10\/year is used up until \d{4}-01-01 00:00:00 UTC/);
   t.regex(output, /^Plan +free \(the default\)$/m);
   t.regex(output, /^year +10 +0 +10 +0 /m);
   t.regex(output, /No credits are available, and the plan has no overage/);
@@ -276,9 +279,9 @@ test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
     ],
   });
   t.like(await run('add api:r/1 3'), { code: 2 });
-  t.regex((await run('plan show api:r/1')).output, /^Blocked: the latest call needed 3, /);
+  t.regex((await run('plan show api:r/1')).output, /^Calls are rejected: the latest call needed 3, /);
   t.regex((await run('plan clear api:r/1')).output, /^Subscription +none$/m);
-  t.regex((await run('plan show paid:x')).output, /^Blocked: no plan/);
+  t.regex((await run('plan show paid:x')).output, /^Calls are rejected: no plan/);
   t.like(await run('add paid:x'), { code: 2 });
   t.like(await run('add own/c 9 --limit 10/year --limit unlimited/day --warn 80%'), {
     output: '9\n',

@@ -21,6 +21,8 @@ export async function checkFiveNodes(browser: Browser, timeoutMs: number): Promi
       await route.fulfill({ body: body.replaceAll('127.0.0.1', HOST) });
     });
     await page.goto(serving.url);
+    await checkFirstPage(page);
+    await page.getByRole('link', { name: 'Cluster' }).click();
     await cluster.nodes[4]?.stop('SIGKILL');
     await page.getByRole('heading', { name: 'Node 5 is unreachable' }).waitFor();
     await checkOverview(page);
@@ -31,6 +33,15 @@ export async function checkFiveNodes(browser: Browser, timeoutMs: number): Promi
     await cluster.dispose();
   }
   console.log('five nodes, long names and large values fit at every width');
+}
+
+/** These nodes have no policies. */
+async function checkFirstPage(page: Page): Promise<void> {
+  const list = page.getByRole('region', { name: 'Counters', exact: true });
+  await list.getByRole('link', { name: LONG_NAME }).waitFor();
+  assert.deepEqual(await list.getByRole('columnheader').allInnerTexts(), ['Name', 'Value']);
+  for (const width of WIDTHS) await expectFits(page, width);
+  await page.setViewportSize({ width: WIDTHS[0] as number, height: 900 });
 }
 
 async function checkOverview(page: Page): Promise<void> {

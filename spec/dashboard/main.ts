@@ -76,7 +76,7 @@ async function checkDashboard(site: Site, browser: Browser, { seconds, states }:
   const url = site.instances[0]?.url ?? '';
   const load = new Load(site.instances.map((instance) => instance.url));
   await pause(1_000 * seconds);
-  await page.goto(`${url}/`);
+  await page.goto(`${url}/#/cluster`);
   await expectState(page, 'Healthy', 'All 3 nodes are connected');
   await checkActivity(page);
   // The history has no p99, so it appears with the first figures that the page measures itself.
@@ -124,7 +124,7 @@ async function checkCounterPage(page: Page, url: string, capture: Capture): Prom
     ['PUT', `/holds/job-7?${limits}&ttl=10m`, '40'],
   ] as const)
     assert.ok((await fetch(`${counter}${path}`, { method, body })).ok, `${method} ${path}`);
-  const list = page.getByRole('region', { name: 'Counters', exact: true });
+  const list = page.getByRole('region', { name: 'Values on each node' });
   await page.getByRole('searchbox').fill('tokens/');
   await list.getByRole('link', { name: 'emails' }).waitFor({ state: 'detached' });
   await list.getByRole('link', { name: 'tokens/acme' }).click();
@@ -156,15 +156,12 @@ async function checkPhone(page: Page, url: string, capture: Capture): Promise<vo
   const long = 'z'.repeat(100);
   await page.getByRole('searchbox').fill(long);
   await fetch(`${url}/counter/${long}`, { method: 'POST', body: '9'.repeat(40) });
-  await page.getByRole('region', { name: 'Counters', exact: true }).getByRole('link', { name: long }).click();
+  await page.getByRole('region', { name: 'Values on each node' }).getByRole('link', { name: long }).click();
   await expectFigure(page, 'Value', /^9,999,/);
   await expectFits();
   await capture('phone-counter');
   await page.goBack();
-  await page
-    .getByRole('region', { name: 'Counters', exact: true })
-    .getByRole('link', { name: long })
-    .waitFor();
+  await page.getByRole('region', { name: 'Values on each node' }).getByRole('link', { name: long }).waitFor();
   await page.evaluate('scrollTo(0, document.body.scrollHeight)');
   const [diagram, table] = await Promise.all(
     ['#diagram', '#nodes'].map((id) => page.locator(id).boundingBox()),

@@ -1,4 +1,4 @@
-/** Support unblocks customers in a real browser, with nothing but the dashboard of one of three nodes. */
+/** Support helps rejected customers in a real browser, with nothing but the dashboard of one of three nodes. */
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Browser, Locator, Page } from 'playwright-core';
@@ -76,16 +76,17 @@ const CASES = [
 ];
 
 for (const { name, amount, cause, action, choose, type } of CASES)
-  check(`"${cause}" is on the first screen of a phone, and four clicks unblock the customer`, async (t) => {
+  check(`"${cause}" is on the first screen of a phone, and four clicks remove the cause`, async (t) => {
     t.is(await call(name, amount), 409);
     const page = await open(t);
-    await page.getByRole('searchbox', { name: 'Search customers' }).fill(name.split(':')[1] as string);
-    const row = page.getByRole('region', { name: 'Customers' }).getByRole('row', { name: cause });
+    await page.getByRole('searchbox', { name: 'Search counters' }).fill(name.split(':')[1] as string);
+    const row = page.getByRole('region', { name: 'Counters', exact: true }).getByRole('row', { name: cause });
     await row.getByRole('link', { name }).click();
     await state(page, cause).waitFor();
     const rejection = page.getByText(`an amount of ${amount.toLocaleString('en')}`);
     t.regex(`${await rejection.textContent()}`, new RegExp(` ago \\(2030-02-10 .* on ${nodeAt(1).node}\\)`));
     t.true(await isOnFirstScreen(page, rejection));
+    t.notRegex(`${await page.getByRole('region', { name: 'Verdict' }).textContent()}`, /blocked/i);
     await button(page, action).click();
     if (choose === undefined) await page.keyboard.type(type);
     else await page.getByRole('radio', { name: choose }).click();
@@ -94,6 +95,30 @@ for (const { name, amount, cause, action, choose, type } of CASES)
     await state(page, 'Active').waitFor();
     t.is(await call(name, amount), 200);
   });
+
+check('the first page lists a counter without a plan among the customers, and finds it', async (t) => {
+  await cluster.succeed('POST /counter/apples', 5);
+  const page = await open(t);
+  const list = page.getByRole('region', { name: 'Counters', exact: true });
+  await list.getByRole('row', { name: /^api:acme .*pro .* Active$/ }).waitFor();
+  await list.getByRole('row', { name: /^apples 5/ }).waitFor();
+  await page.keyboard.type('Appl');
+  await list.getByRole('link', { name: 'api:acme' }).waitFor({ state: 'detached' });
+  await page.keyboard.press('Enter');
+  await state(page, 'apples').waitFor();
+  t.is(await page.getByRole('link', { name: 'Counters' }).getAttribute('aria-current'), 'page');
+});
+
+check('the list and the limits say how much of the usage credits paid for', async (t) => {
+  await cluster.succeed('PUT /counter/api:tyrell/credits/pi_1', 6_400);
+  await cluster.succeed('POST /counter/api:tyrell', 6_500);
+  const page = await open(t);
+  const row = page.getByRole('row', { name: 'api:tyrell' });
+  t.regex(`${await row.textContent()}`, /100 of 100 per month.*plus 6,400 from credits/);
+  await row.getByRole('link').click();
+  const limits = page.getByRole('region', { name: 'Limits' });
+  await limits.getByRole('cell', { name: /^6, ?500 \(6,400 from credits\)$/ }).waitFor();
+});
 
 check('a mistyped name is not reported as a customer', async (t) => {
   const page = await open(t, '#/counter/api:amce');

@@ -44,6 +44,7 @@ export async function checkTokens(browser: Browser, directory: string, timeoutMs
     await post('/config', JSON.stringify({ actors: [node.node] }));
     await node.ready();
     await post('/counters', 'shop/a 1\ncart/b 1\nsalaries 1\napi:acme 5');
+    await checkSearch(await open('shop', node.url));
     await checkPrefixes(await open('shop'));
     await checkReadOnly(await open('viewer', `${node.url}/#/counter/api:acme`));
     await checkAction(await open('support', `http://support:support@${node.node}/#/counter/api:acme`));
@@ -59,8 +60,18 @@ export async function checkTokens(browser: Browser, directory: string, timeoutMs
   console.log('a token sees only its own counters and actions, and the page reports when it is revoked');
 }
 
+async function checkSearch(page: Page): Promise<void> {
+  const links = page.getByRole('region', { name: 'Counters', exact: true }).getByRole('link');
+  await links.first().waitFor();
+  assert.deepEqual(await links.allInnerTexts(), ['cart/b', 'shop/a']);
+  await page.getByRole('searchbox').fill('salaries');
+  await page.getByText('No name starts with “salaries”.').waitFor();
+  await page.getByText('This token may read only names that start with "cart/" or "shop/".').waitFor();
+  await page.close();
+}
+
 async function checkPrefixes(page: Page): Promise<void> {
-  const list = page.getByRole('region', { name: 'Counters', exact: true });
+  const list = page.getByRole('region', { name: 'Values on each node' });
   await list.getByRole('link', { name: 'cart/b' }).waitFor();
   await list.getByRole('button', { name: 'shop/' }).click();
   await list.getByRole('link', { name: 'shop/a' }).waitFor();

@@ -190,9 +190,9 @@ test('details show the plan of a counter without a value, and closed periods apa
     const { plan, meters, periods } = await details();
     return verdictOf(plan, meters, periods).text;
   };
-  t.regex(await verdict(), /^Blocked: no plan/);
+  t.regex(await verdict(), /^Calls are rejected: no plan/);
   const inShadow = { ...(await details()).plan, mode: 'shadow' };
-  t.regex(verdictOf(inShadow, [], []).text, /^Would be blocked \(shadow mode\): no plan/);
+  t.regex(verdictOf(inShadow, [], []).text, /^Calls would be rejected \(shadow mode\): no plan/);
   await ask(port, 'PUT', '/counter/a/plan', { body: '{"plan": "pro", "max": 9}' });
   t.like(await details(), {
     exists: false,
@@ -200,12 +200,15 @@ test('details show the plan of a counter without a value, and closed periods apa
     meters: [{ max: '9' }, { max: '5', used: '0', inPlan: true }, { max: null, unlimited: true }],
   });
   for (const body of ['5', '1']) await ask(port, 'POST', '/counter/a', { body });
-  t.is(await verdict(), 'Blocked: the limit of 5/day is used up until 2026-12-02 00:00:00 UTC (in 12 h).');
+  t.is(
+    await verdict(),
+    'Calls are rejected: the limit of 5/day is used up until 2026-12-02 00:00:00 UTC (in 12 h).',
+  );
   t.deepEqual((await getJson(port, '/status')).decisions, [
     { policy: 'api', mode: 'enforce', admitted: 1, rejected: 1, 'over-limit': 0, unjudged: 0, conflicts: 0 },
   ]);
   clock.now += 24 * HOUR;
-  t.is(await verdict(), 'Not blocked: the plan has room for 4 more now.');
+  t.is(await verdict(), 'Calls are accepted: the plan has room for 4 more now.');
   const { meters, periods } = await details();
   t.is(meters.length, 3);
   t.deepEqual(pastPeriodRows(periods), [

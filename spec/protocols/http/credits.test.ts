@@ -359,11 +359,11 @@ test("the dashboard's verdict takes credits, overage and blocks into account", a
   await send('PUT /counter/api:a/credits/g', '5');
   await send('POST /counter/api:a', '11');
   for (const plan of ['free', 'prepaid'])
-    t.regex(await verdict(plan), /^4 4 Not blocked: the plan has room for 4 more now/);
-  t.regex(await verdict('pro'), /Not blocked: the plan has unlimited overage/);
+    t.regex(await verdict(plan), /^4 4 Calls are accepted: the plan has room for 4 more now/);
+  t.regex(await verdict('pro'), /Calls are accepted: the plan has unlimited overage/);
   t.regex(await verdict('suspended'), /^4 0 Blocked: the plan or the subscription has "blocked"/);
   await send('DELETE /counter/api:a/credits/g');
-  t.regex(await verdict('prepaid'), /^undefined 0 Blocked: .* No credits are available/);
+  t.regex(await verdict('prepaid'), /^undefined 0 Calls are rejected: .* No credits are available/);
 });
 
 test('a backup restores lines, grants, activity and the plans of holds', async (t) => {

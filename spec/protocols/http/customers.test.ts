@@ -1,6 +1,7 @@
-/** The routes behind the dashboard's Customers view. */
+/** The routes behind the dashboard's search, and behind a customer's page. */
 import test, { type ExecutionContext } from 'ava';
 import { verdictOf } from '../../../dashboard/plan.ts';
+import { COUNTERS_PER_LIST } from '../../../src/base/limits.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import type {
   Customer,
@@ -18,7 +19,8 @@ import { ask, serve } from './harness.ts';
 const POLICIES = `policies:
   api: { prefix: "api:", expire: never, history: 3, default: free, plans: { free: { limit: 100/month },
     pro: { limit: 1000/month }, paced: { limit: 1000/month, rate: 5/1s } } }
-  partners: { prefix: "partner:", expire: never, plans: { standard: { limit: 5/day } } }`;
+  partners: { prefix: "partner:", expire: never, plans: { standard: { limit: 5/day } } }
+  visitors: { prefix: "visitor:", expire: never, mode: shadow, limit: 5/day }`;
 const TOKENS = {
   ops: { admin: true },
   support: { read: ['api:'], assign: ['api:'] },
@@ -56,13 +58,75 @@ test('a search tries the text under every prefix, and finds a customer that has 
   for (const name of ['api:acme', 'api:globex', 'partner:globex', 'globex', 'api:not-globex'])
     await send(`POST /counter/${name}`, 1);
   await send('PUT /counter/api:glob/plan', '{"plan": "pro"}');
-  t.deepEqual(await names('search=globex'), ['api:globex', 'partner:globex']);
-  t.deepEqual(await names('search=GLOB'), ['api:glob', 'api:globex', 'partner:globex']);
+  t.deepEqual(await names('search=globex'), ['globex', 'api:globex', 'partner:globex']);
+  t.deepEqual(await names('search=GLOB'), ['api:glob', 'api:globex', 'globex', 'partner:globex']);
   t.deepEqual(await names('search=api:a'), ['api:acme']);
-  t.deepEqual(await names(''), ['api:acme', 'api:glob', 'api:globex', 'api:not-globex']);
+  t.deepEqual(await names(''), ['api:acme', 'api:glob', 'api:globex', 'api:not-globex', 'globex']);
   await send('POST /counter/api:Zeta', 1);
   for (const text of ['zeta', 'API:zet']) t.deepEqual(await names(`search=${text}`), ['api:Zeta'], text);
-  t.deepEqual(await names('search=api'), await names(''));
+  t.deepEqual(await names('search=api'), (await names('')).slice(0, -1));
+});
+
+test('a search finds counters that are under no policy, also on a node without policies', async (t) => {
+  const { send, names, service } = await start(t);
+  const all = [' padded', 'Pears', 'apples', 'shop/plums', 'äpfel'];
+  for (const name of all) await send(`POST /counter/${encodeURIComponent(name)}`, 5);
+  for (const policies of [service.policies, null]) {
+    service.policies = policies;
+    t.deepEqual(await names(''), all);
+    for (const [search, name] of Object.entries({
+      a: 'apples',
+      APPLES: 'apples',
+      ' apples ': 'apples',
+      pea: 'Pears',
+      'shop/': 'shop/plums',
+      Ä: 'äpfel',
+      ' ': ' padded',
+    }))
+      t.deepEqual(await names(`${new URLSearchParams({ search })}`), [name], search);
+  }
+});
+
+test('the list has the counters that have only a hold, credits or a plan', async (t) => {
+  const { send, names } = await start(t);
+  await send('PUT /counter/seats/holds/cart?max=5&ttl=1m', 2);
+  await send('PUT /counter/api:a/credits/gift', 5);
+  await send('PUT /counter/api:b/plan', '{"plan": "pro"}');
+  t.deepEqual(await names(''), ['api:a', 'api:b', 'seats']);
+});
+
+test('an exact match comes first, however many names sort before it', async (t) => {
+  const { send, get } = await start(t);
+  const others = Array.from({ length: DASHBOARD_PAGE + 5 }, (_, at) => `api:x${100 + at}`);
+  for (const name of [...others, 'x']) await send(`POST /counter/${name}`, 1);
+  const first = await get<SearchResults>('?search=x');
+  const second = await get<SearchResults>(`?search=x&after=${first.next}`);
+  t.deepEqual(
+    [...first.customers, ...second.customers].map(({ name }) => name),
+    ['x', ...others],
+  );
+});
+
+test('a page skips expired counters, but reads a bounded number of records', async (t) => {
+  const { send, get, clock } = await start(t);
+  const expire = async (prefix: string, length: number) => {
+    for (let at = 0; at < length; at += 1) await send(`PUT /counter/${prefix}${at}?ttl=1s`, 1);
+    clock.now += 2_000;
+  };
+  await send('POST /counter/z', 1);
+  await expire('a', 2 * DASHBOARD_PAGE);
+  t.like(await get(''), { customers: [{ name: 'z' }], next: null });
+  await expire('b', COUNTERS_PER_LIST);
+  const { customers, next } = await get<SearchResults>('');
+  t.deepEqual(customers, []);
+  t.like(await get(`?after=${next}`), { customers: [{ name: 'z' }], next: null });
+});
+
+test("a shadow policy's own records add no pages to the list", async (t) => {
+  const { send, get } = await start(t);
+  for (let at = 0; at < COUNTERS_PER_LIST; at += 1) await send(`POST /counter/visitor:${at}`, 1);
+  await send('POST /counter/z', 1);
+  t.like(await get('?after=w'), { customers: [{ name: 'z' }], next: null });
 });
 
 test('pages list each customer once, across policies', async (t) => {
@@ -82,11 +146,18 @@ test('pages list each customer once, across policies', async (t) => {
 
 test('a token sees only the customers and rejections that it may read', async (t) => {
   const { send, get, names } = await start(t);
-  for (const name of ['api:acme', 'api:globex', 'partner:globex'])
+  for (const name of ['api:acme', 'api:globex', 'partner:globex', 'apples'])
     for (const amount of [1, 500]) await send(`POST /counter/${name}`, amount);
   t.deepEqual(await names('', 'tenant'), ['api:globex']);
-  for (const path of ['customers', 'customers?search=a', 'rejections', 'rejections?search=globex'])
-    t.notRegex((await send(`GET /dashboard/${path}`, '', 'tenant')).text, /acme|partner/, path);
+  for (const path of [
+    'customers',
+    'customers?search=a',
+    'customers?search=APPLES',
+    'customers?search=apples',
+    'rejections',
+    'rejections?search=globex',
+  ])
+    t.notRegex((await send(`GET /dashboard/${path}`, '', 'tenant')).text, /acme|partner|"apples/, path);
   for (const path of ['customers/api:acme', 'rejections/api:acme', 'customers/api:globex/preview?reset'])
     t.is((await send(`GET /dashboard/${path}`, '', 'tenant')).status, 403, path);
   t.is((await send('GET /dashboard/customers/api:acme/preview?reset', '', 'webhook')).status, 403);
@@ -104,7 +175,7 @@ test('a rejection explains the verdict for as long as the same call would fail',
   t.deepEqual(verdict(await customer('api:a')), {
     cause: 'Call too large',
     limit: 'month',
-    text: 'Blocked: the latest call needed 70, but the customer has only 40 left.',
+    text: 'Calls are rejected: the latest call needed 70, but the customer has only 40 left.',
   });
   await send('PUT /counter/api:a/plan', '{"plan": "paced"}');
   t.regex(verdict(await customer('api:a')).text, /the burst of 5 never admits that much/);

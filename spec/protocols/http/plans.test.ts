@@ -1,6 +1,6 @@
 /** Changes of assignment: subscriptions, overrides, and the waits that `until` caps. */
 import test, { type ExecutionContext } from 'ava';
-import { verdictOf } from '../../../dashboard/plan.ts';
+import { limitRow, verdictOf } from '../../../dashboard/plan.ts';
 import { MAX_OVERRIDES } from '../../../src/base/limits.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import type { PlanEntry } from '../../../src/protocols/http/routes/plans.ts';
@@ -263,20 +263,48 @@ test('the explanation of a plan covers blocks, credits and overage', async (t) =
   await send('PUT', '/credits/a', { amount: 50 });
   t.is(
     await verdict(),
-    'Not blocked: the plan has room for 60 more now. The limit of 100/month has 10 left, and credits add 50.',
+    'Calls are accepted: the plan has room for 60 more now. The limit of 100/month has 10 left, and credits add 50.',
   );
   await subscribe({ plan: 'free', overage: 5, until: at(HOUR), then: {} });
   t.regex(await verdict(), /credits and overage add 55\.$/);
   await add(65);
   t.is(
     await verdict(),
-    'Blocked: the limit of 100/month is used up until 2026-02-01 00:00:00 UTC (in 16 d 12 h). No credits are available, and the overage of 5 is used up too. ' +
+    'Calls are rejected: the limit of 100/month is used up until 2026-02-01 00:00:00 UTC (in 16 d 12 h). ' +
+      'Credits and overage paid for 55 of the 155 used. No credits are available, and the overage of 5 is used up too. ' +
       'The subscription changes at 2026-01-15 13:00:00 UTC.',
   );
   await subscribe({ plan: 'free', overage: 'unlimited' });
-  t.regex(await verdict(), /^Not blocked: the plan has unlimited overage/);
+  t.regex(await verdict(), /^Calls are accepted: the plan has unlimited overage/);
   await subscribe({ plan: 'free', blocked: true });
   t.regex(await verdict(), /^Blocked: the plan or the subscription has "blocked"/);
+});
+
+test('wherever the usage or the remainder exceeds the allowance, it says what pays for that', async (t) => {
+  const { subscribe, add, send } = await customer(t);
+  const row = async () => {
+    const { plan, meters, periods } = (await send('GET', '/details')).json;
+    return limitRow(meters[0], plan, periods).slice(1, -1).join(' | ');
+  };
+  await add(90);
+  t.is(await row(), '90 | 0 | 100 | 10');
+  await send('PUT', '/credits/a', { amount: 5_500 });
+  t.is(await row(), '90 | 0 | 100 | 5,510 (5,500 from credits)');
+  await add(5_510);
+  t.is(await row(), '5,600 (5,500 from credits) | 0 | 100 | 0');
+  t.regex(
+    (await add(1)).json.detail,
+    /^5600 of 100 in the current month are used \(5500 from credits\), and/,
+  );
+  await subscribe({ plan: 'free', overage: 30 });
+  await add(20);
+  t.is(
+    await row(),
+    '5,620 (5,500 from credits, 20 from overage) | 0 | 100 | 10 (10 from credits and overage)',
+  );
+  t.regex((await add(11)).json.detail, / are used \(5500 from credits, 20 from overage\), /);
+  await subscribe({ plan: 'free', overage: 'unlimited' });
+  t.regex(await row(), / 100 \| unlimited$/);
 });
 
 test("under a policy, reads of a customer's account wait only for a majority", async (t) => {
@@ -314,11 +342,11 @@ test('after a limit is raised, the explanation does not count spent credits or o
   await add(107);
   await subscribe({ plan: 'free', limit: '200/month' });
   const paid = 'Credits and overage paid for 7 of the 107 used.';
-  t.is((await verdict()).text, `Not blocked: the plan has room for 100 more now. ${paid}`);
+  t.is((await verdict()).text, `Calls are accepted: the plan has room for 100 more now. ${paid}`);
   await send('PUT', '/credits/b', { amount: 50 });
   t.is(
     (await verdict()).text,
-    `Not blocked: the plan has room for 150 more now. The limit of 200/month has 100 left, and credits add 50. ${paid}`,
+    `Calls are accepted: the plan has room for 150 more now. The limit of 200/month has 100 left, and credits add 50. ${paid}`,
   );
   await send('DELETE', '/credits/b');
   await subscribe({ plan: 'free', limit: '105/month' });

@@ -6,7 +6,7 @@ import { fetchNode, requestOk } from './request.ts';
 
 const HISTORY = 6;
 
-/** The plans are generous enough that a customer who is upgraded stays unblocked for hours. */
+/** The plans are generous enough that a customer who is upgraded is not rejected again for hours. */
 export const DEMO_POLICIES = `# The plans of \`quorate cluster --demo\`. This file is deleted with the demo's data.
 policies:
   api: # Counts calls.

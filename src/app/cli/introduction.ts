@@ -54,7 +54,7 @@ export async function introduction(members: readonly ReadyMember[], setup: Clust
     table(examples.map(([command, comment]) => ['', command, `# ${comment}`])),
     '',
     demo
-      ? 'Globex, Hooli, Initech, Umbrella and Wonka are being rejected. Find out why in the dashboard, and unblock them.'
+      ? 'Globex, Hooli, Initech, Umbrella and Wonka are being rejected. The dashboard shows why, and what to do about it.'
       : `For a demo with sample customers, plans, credits and traffic, run: ${start} --demo`,
     'Press Ctrl-C to stop the cluster.',
     '',

@@ -10,16 +10,15 @@ import {
 } from '../../../client/src/quorate.ts';
 import { PLAN_UNKNOWN } from '../../../client/src/reply.ts';
 import { OVERRIDE_HEADINGS, overrideRow } from '../../../dashboard/account.ts';
-import { digits, duration } from '../../../dashboard/format.ts';
 import {
   factsOf,
   LIMIT_HEADINGS,
   type LimitUsage,
+  limitRow,
   type PastRejection,
   PERIOD_HEADINGS,
   pastPeriodRows,
   periodRows,
-  remainingText,
   UNKNOWN_PLAN,
   verdictOf,
 } from '../../../dashboard/plan.ts';
@@ -111,7 +110,7 @@ function printPlan(plan: Plan, print: Print): void {
   print(withTables('', tablesOf(plan)).trimStart(), plan);
 }
 
-/** Answers "why was this customer blocked?" */
+/** Answers "why are this customer's calls rejected?" */
 export function show(name: string, options: RequestOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     const [plan, usage, rejection] = await Promise.all([
@@ -125,12 +124,7 @@ export function show(name: string, options: RequestOptions): Promise<void> {
     const limits = quota === null ? [] : [...limitsOf(plan, quota), ...unlimitedOf(plan, periods)];
     const { text } = verdictOf(plan, limits, periods, Date.now(), rejection);
     const exhausted = verdictOf(plan, limits, periods).cause !== null;
-    const rows = limits.map(({ policy, used, held, max, remaining, resetsInMs }) => [
-      policy,
-      ...[used, held, max].map((amount) => digits(`${amount}`)),
-      remainingText(remaining),
-      resetsInMs === null ? '–' : duration(resetsInMs),
-    ]);
+    const rows = limits.map((limit) => limitRow(limit, plan, periods));
     const tables = [
       ...tablesOf(plan),
       [LIMIT_HEADINGS, ...rows],

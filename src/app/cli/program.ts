@@ -332,7 +332,7 @@ function addPlanCommands(program: Command): void {
   withoutOption(set, 'unset', 'set the plan again without the field, or use `quorate override end`');
   withKeyOptions(set).action(lazy(() => import('./plans.ts'), 'set'));
   withRetryOptions(command('show'))
-    .description('Explain whether a customer is blocked: the plan, its limits, the usage and past periods.')
+    .description("Explain whether a customer's calls are rejected, and why, with the plan and the usage.")
     .action(lazy(() => import('./plans.ts'), 'show'));
   withNodeOptions(plan.command('ls'))
     .description("List a plan's customers, or those of all plans, including the ones without usage.")

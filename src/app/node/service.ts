@@ -291,16 +291,18 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
         return unavailable(NO_TIME);
       const values: [string, Value][] = [];
       const assignments = new Map<string, Assignment>();
+      const withHolds: string[] = [];
       for (const { counter, register } of registers) {
         if (register.chosen === null || isShadowName(counter)) continue;
         const state = stateIn(register.chosen);
         const value = visibleValue(valueIn(visibleState(state, core.closed)), now);
         if (value.exists) values.push([counter, value]);
+        if (value.holds !== null) withHolds.push(counter);
         if (state.assignment || keepsHistory(value))
           assignments.set(counter, state.assignment ?? NO_ASSIGNMENT);
       }
       const records = registers.map(({ counter }) => counter);
-      return { type: 'page', values, assignments, records, next: records[limit - 1] ?? null };
+      return { type: 'page', values, assignments, withHolds, records, next: records[limit - 1] ?? null };
     });
   }
 

@@ -56,6 +56,8 @@ function copyOfShortAscii(text: string): string | null {
 
 /** Starts with a noncharacter, which Unicode reserves for internal use. */
 const SHADOW_PREFIX = '\u{10ffff}shadow:';
+/** Sorts right after the names of all shadow counters, so that a scan can skip them. */
+export const AFTER_SHADOW_NAMES = `${SHADOW_PREFIX}~`;
 
 /** The name of the shadow counter of `counter` (see shadow.ts). It is a hash, because `counter` may already have the maximum length. */
 export function shadowName(counter: string): string {

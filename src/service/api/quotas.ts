@@ -36,6 +36,9 @@ export interface Quota {
   readonly held: bigint;
   /** What still fits, if credits, overage or a block make that differ from the rest of `max`. It may be negative. */
   readonly room?: bigint;
+  /** The parts of `used` that credits and overage paid for. Only a plan's allowance has them. */
+  readonly credited?: bigint;
+  readonly over?: bigint;
   /** When `used` is back at 0. Null if no window is open, or the bucket is full. */
   readonly resetsAt: number | null;
   /** When more becomes available, which for a bucket is when it gains its next token. */
@@ -93,7 +96,9 @@ export function quotaOf(limit: Limit, value: Value, now: number, bounds?: Bounds
     const length = CALENDAR_MS[unit];
     if (meter === null || bounds === undefined || !isAllowance(limit, bounds.terms?.billing))
       return { policy: unit, max, length, used, held, resetsAt: ends, growsAt: ends };
-    const total = used + paidBy('credited', meter.ledger) + paidBy('over', meter.ledger);
+    const credited = paidBy('credited', meter.ledger);
+    const over = paidBy('over', meter.ledger);
+    const total = used + credited + over;
     const room = roomUnder(bounds, value, meter, limit, now);
     return {
       policy: unit,
@@ -102,6 +107,8 @@ export function quotaOf(limit: Limit, value: Value, now: number, bounds?: Bounds
       used: total > 0n ? total : 0n,
       held,
       room,
+      credited,
+      over,
       resetsAt: ends,
       growsAt: ends,
     };
@@ -305,7 +312,7 @@ function describeViolation(charge: Charge, value: Value, now: number): string {
 }
 
 function describeUsage(quota: Quota): string {
-  const { policy, max, used, held } = quota;
+  const { policy, max, used, held, credited = 0n, over = 0n } = quota;
   const remaining = remainingIn(quota);
   if (max === 0n && quota.room !== undefined)
     return `the plan includes no usage, so only credits and overage can pay: ${remaining} are left`;
@@ -313,5 +320,9 @@ function describeUsage(quota: Quota): string {
     remaining > 0n && remaining > max - used - held ? `, credits and overage leave ${remaining}` : '';
   const where =
     policy === 'rate' ? 'the token bucket' : policy in CALENDAR_MS ? `the current ${policy}` : policy;
-  return `${used} of ${max} in ${where} are used${held === 0n ? '' : `, holds reserve ${held}`}${extra}`;
+  const payers = [credited > 0n && `${credited} from credits`, over > 0n && `${over} from overage`].filter(
+    Boolean,
+  );
+  const paid = payers.length === 0 ? '' : ` (${payers.join(', ')})`;
+  return `${used} of ${max} in ${where} are used${paid}${held === 0n ? '' : `, holds reserve ${held}`}${extra}`;
 }

@@ -28,6 +28,8 @@ export interface Listing {
   readonly values: readonly (readonly [counter: string, value: Value])[];
   /** Of the counters that have an assignment, history or credits, whether or not they exist. */
   readonly assignments?: ReadonlyMap<string, Assignment>;
+  /** The counters that have live holds, whether or not they exist. */
+  readonly withHolds?: readonly string[];
   /** The `after` of the next page, or null if this is the last one. */
   readonly next: string | null;
   /** The names of all records that were read, including those of deleted counters. */

@@ -1,4 +1,4 @@
-/** The dashboard's view of customers, which are the counters under a policy (docs/dashboard.md). */
+/** The dashboard's search for counters, and its view of customers, which are the counters under a policy (docs/dashboard.md). */
 
 import { COUNTERS_PER_LIST, MAX_NAME_BYTES } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
@@ -14,7 +14,8 @@ import type { DefinedPolicy } from '../../../counter/policy/policies.ts';
 import { type CounterState, valueIn } from '../../../counter/state/state.ts';
 import { valueAt } from '../../../counter/value.ts';
 import type { Read } from '../../../service/api/execute.ts';
-import { isShadowName } from '../../../service/api/names.ts';
+import { AFTER_SHADOW_NAMES, isShadowName } from '../../../service/api/names.ts';
+import type { Listing } from '../../../service/api/service.ts';
 import { assignablePolicy } from '../../../service/api/shadow.ts';
 import { outermost } from '../../../service/auth/access.ts';
 import type { RememberedRejection } from '../../../service/statistics/rejections.ts';
@@ -34,7 +35,7 @@ import { withBody } from './plans.ts';
 import type { RoundRobin } from './round-robin.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
 
-/** The customers on one page of a search. */
+/** The counters on one page of a search, not counting the exact matches. */
 export const DASHBOARD_PAGE = 20;
 /** A search seeks once for each policy and spelling. With more policies, it tries only the text as it was typed. */
 const MAX_POLICIES_FOR_SPELLINGS = 100;
@@ -58,7 +59,7 @@ export const customerRoutes: readonly Route[] = [
   {
     method: 'GET',
     path: '/dashboard/customers',
-    summary: 'Search for customers',
+    summary: 'Search for counters',
     permission: 'token',
     parameters: [SEARCH, AFTER],
     docs: 'unlisted',
@@ -172,12 +173,15 @@ export interface CustomerReport {
 
 /** The response of `GET /dashboard/customers`. Its customers have only their open periods. */
 export interface SearchResults {
+  /** Any counters, with a null `plan` if they are under no policy. The exact matches come first, and the rest by name. */
   readonly customers: readonly Customer[];
   readonly next: string | null;
   /** The latest to be rejected. Only on the first page without a search. */
   readonly rejected: readonly Customer[];
   /** The first few names that the whole text may mean, whether or not they exist. */
   readonly meant: readonly string[];
+  /** Those of them that can be given a plan. */
+  readonly assignable: readonly string[];
   /** The prefixes that the token may read. */
   readonly readable: readonly string[];
 }
@@ -195,8 +199,9 @@ function rejectionOf({ app, name }: Call): LatestRejection[] {
   return found === undefined ? [] : [rejectionJson(app, name, found)];
 }
 
-/** Enough for the page even after it is merged with those of other nodes: the first ones by name, and the latest ones. */
-function rejectionsFor({ app, args }: Call, prefixes: readonly string[]): LatestRejection[] {
+/** Enough for the page even after it is merged with those of other nodes: the exact matches, the first ones by name, and the latest ones. */
+function rejectionsFor(call: Call, prefixes: readonly string[]): LatestRejection[] {
+  const { app, args } = call;
   const [isSearch, after] = [Boolean(args.get(SEARCH)), args.get(AFTER) ?? ''];
   const hasPrefix = prefixTest(prefixes);
   const matching = [...app.metrics.rejections].filter(
@@ -207,7 +212,9 @@ function rejectionsFor({ app, args }: Call, prefixes: readonly string[]): Latest
   );
   const first = least(listed, DASHBOARD_PAGE + 1, ([a], [b]) => compareNames(a, b));
   const latest = least(matching, DASHBOARD_TOP, ([, a], [, b]) => b.time - a.time);
-  return [...new Set([...first, ...latest])].map(([name, one]) => rejectionJson(app, name, one));
+  const meant = namesFor(call);
+  const exact = matching.filter(([name]) => meant.includes(name));
+  return [...new Set([...exact, ...first, ...latest])].map(([name, one]) => rejectionJson(app, name, one));
 }
 
 /** A binary search, because there may be a thousand policies. None of `prefixes` may start with another. */
@@ -255,29 +262,35 @@ function casesOf(text: string): string[] {
   return [text, lower, lower.replace(/^./u, (first) => first.toUpperCase()), text.toUpperCase()];
 }
 
-/** The whole names that the text may mean, as it was typed. */
-function namesFor({ app, client, args }: Call): string[] {
+/** The text as it was typed, and without the white space around it, which is usually an accident of pasting. */
+function textsIn({ args }: Call): string[] {
   const text = args.get(SEARCH) ?? '';
-  const policies = app.service.policies?.all ?? [];
-  const names =
-    assignablePolicy(app.service, text) === null ? policies.map(({ prefix }) => prefix + text) : [text];
-  const usable = names.filter(
-    (name) => client.may('read', name) && assignablePolicy(app.service, name) !== null,
-  );
-  return [...new Set(usable)].slice(0, DASHBOARD_TOP);
+  return [...new Set([text, text.trim() || text])];
 }
 
-/** The text as a whole name and under each policy's prefix, as far as the token may read. They are disjoint, and in byte order. */
-function searchedPrefixes({ app, client, args }: Call): string[] {
-  const text = args.get(SEARCH) ?? '';
-  // With less of a prefix, the first letters of a name would list all customers of that policy.
-  const endsWithinPrefix = (prefix: string) =>
-    prefix.startsWith(text) && /[^\p{L}\p{N}]/u.test(prefix.slice(text.length - 1, text.length + 1));
+/** The whole names that the text may mean: the text itself, and the customers with that ID. */
+function namesFor(call: Call): string[] {
+  const { service } = call.app;
+  const isCustomer = (name: string) => assignablePolicy(service, name) !== null;
+  const texts = textsIn(call).filter((text) => text !== '');
+  const id = texts.at(-1);
+  const policies = id === undefined || isCustomer(id) ? [] : (service.policies?.all ?? []);
+  const names = [...texts, ...policies.map(({ prefix }) => prefix + id).filter(isCustomer)].filter(
+    (name) =>
+      call.client.may('read', name) && Buffer.byteLength(name) <= MAX_NAME_BYTES && !isShadowName(name),
+  );
+  return [...new Set(names)].slice(0, texts.length + DASHBOARD_TOP);
+}
+
+/** The text by itself and after each policy's prefix, as far as the token may read. They are disjoint, and in byte order. */
+function searchedPrefixes(call: Call): string[] {
+  const { app, client } = call;
   const policies = app.service.policies?.all ?? [];
   const spellings = policies.length > MAX_POLICIES_FOR_SPELLINGS ? (one: string) => [one] : casesOf;
-  const wanted = policies.flatMap(({ prefix }) => {
-    if (endsWithinPrefix(prefix)) return prefix;
-    return [...new Set([text, withoutPrefix(text, prefix)].flatMap(spellings))].map((one) => prefix + one);
+  const texts = textsIn(call);
+  const wanted = ['', ...policies.map(({ prefix }) => prefix)].flatMap((prefix) => {
+    const rests = texts.flatMap((text) => [text, withoutPrefix(text, prefix)]).flatMap(spellings);
+    return [...new Set(rests)].map((rest) => prefix + rest);
   });
   const readable = client.readablePrefixes();
   const allowed = outermost(wanted).flatMap((prefix) =>
@@ -300,21 +313,25 @@ async function search(call: Call, turns: RoundRobin): Promise<HttpResponse> {
     (name) => compareNames(name, after) > 0 && compareNames(name, stored.next ?? name) <= 0,
   );
   const names = [...new Set([...stored.names, ...unstored])].sort(compareNames);
+  // No longer text could single out an exact match, so it must not be buried under the names that sort before it.
+  const meant = namesFor(call);
+  const partial = names.slice(0, DASHBOARD_PAGE).filter((name) => !meant.includes(name));
   const recent = [...latest.values()].sort((a, b) => b.time - a.time).map(({ name }) => name);
   const rows = async (wanted: readonly string[]) => {
     const all = await Promise.all(wanted.map((name) => rowOf(app, name, latest.get(name) ?? null)));
     return all.filter((row) => row !== null);
   };
   return onlyJson({
-    customers: await rows(names.slice(0, DASHBOARD_PAGE)),
+    customers: await rows(after === '' ? [...meant, ...partial] : partial),
     next: names.length > DASHBOARD_PAGE ? (names[DASHBOARD_PAGE - 1] as string) : stored.next,
     rejected: await rows(isSearch || after !== '' ? [] : recent.slice(0, DASHBOARD_TOP)),
-    meant: namesFor(call),
+    meant,
+    assignable: meant.filter((name) => assignablePolicy(app.service, name) !== null),
     readable: client.readablePrefixes(),
   } satisfies SearchResults);
 }
 
-/** More than a page of names, unless there are no more, or so many records are not customers that the scan stops at `next`. */
+/** More than a page of names, unless there are no more, or so many records are of deleted counters that the scan stops at `next`. */
 async function storedNames({ service }: App, turns: RoundRobin, prefixes: readonly string[], after: string) {
   const names: string[] = [];
   let [scanned, seeks] = [0, 0];
@@ -325,16 +342,22 @@ async function storedNames({ service }: App, turns: RoundRobin, prefixes: readon
       if (seeks++ % SEEKS_PER_TURN === 0) await turns.next();
       const page = service.list(last, DASHBOARD_PAGE + 1, prefix, true);
       if (page.type === 'unavailable') return page;
-      names.push(
-        ...page.records.filter((name) => !isShadowName(name) && assignablePolicy(service, name) !== null),
-      );
+      names.push(...namesInUse(page));
       scanned += page.records.length;
       if (names.length > DASHBOARD_PAGE || scanned >= COUNTERS_PER_LIST)
         return { names, next: page.records.at(-1) ?? null };
-      last = page.next;
+      last =
+        page.next !== null && isShadowName(page.next) && page.next < AFTER_SHADOW_NAMES
+          ? AFTER_SHADOW_NAMES
+          : page.next;
     } while (last !== null);
   }
   return { names, next: null };
+}
+
+function namesInUse({ records, values, assignments, withHolds }: Listing): string[] {
+  const existing = new Set(values.map(([name]) => name));
+  return records.filter((name) => existing.has(name) || assignments?.has(name) || withHolds?.includes(name));
 }
 
 /** Null if the counter is only a record that waits to be purged. */
@@ -342,7 +365,7 @@ async function rowOf(app: App, name: string, rejection: LatestRejection | null):
   const copy = await readCopy(app, name);
   if (copy.type !== 'copy') return null;
   const customer = customerOf(app, name, copy, rejection);
-  if (customer.plan === null || !customer.isKnown) return null;
+  if (!customer.isKnown) return null;
   return { ...customer, periods: customer.periods.filter(({ open }) => open) };
 }
 
@@ -378,7 +401,7 @@ async function relatedTo({ app, client, name }: Call, own: DefinedPolicy): Promi
     (one) => one !== name && Buffer.byteLength(one) <= MAX_NAME_BYTES && client.may('read', one),
   );
   const rows = await Promise.all(names.map((one) => rowOf(app, one, null)));
-  return rows.flatMap((row) => row?.name ?? []);
+  return rows.flatMap((row) => (row?.plan ? row.name : []));
 }
 
 function requirePolicy({ app, name }: Call, isEnforced: boolean): DefinedPolicy {

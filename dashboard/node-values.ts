@@ -1,4 +1,4 @@
-/** The list of counters, with each one's value on each node. */
+/** Compares the counters' values across the nodes, which shows whether a node is behind. */
 import { linkToCounter } from './counter-page.ts';
 import { type Child, h, render, wrappable } from './dom.ts';
 import type { FromNodes, NodeView } from './model.ts';
@@ -21,7 +21,7 @@ const PAGE_SIZE = 20;
 /** In larger clusters, the table shows only the serving node's values. */
 const MAX_COLUMNS = 5;
 
-export class CounterList {
+export class NodeValues {
   readonly #container: Element;
   #nodes: readonly NodeView[] = [];
   /** The prefixes that the token may read. */
@@ -76,7 +76,7 @@ export class CounterList {
       h(
         'header',
         { class: 'search' },
-        h('h2', {}, 'Counters'),
+        h('h2', {}, 'Values on each node'),
         h('input', {
           type: 'search',
           placeholder: 'Filter by prefix…',
@@ -137,7 +137,7 @@ export class CounterList {
     );
     return h(
       'table',
-      { class: 'counters' },
+      { class: 'node-values' },
       h('thead', {}, h('tr', {}, h('th', { class: 'name', scope: 'col' }, 'Name'), headings)),
       h(
         'tbody',

@@ -1,4 +1,4 @@
-/** The Customers view: a search, the customers who were rejected last, and one page of all that match. */
+/** The first page: a search, the customers who were rejected last, and one page of all counters that match. */
 import type { Customer, SearchResults } from '../src/protocols/http/routes/customers.ts';
 import { hrefOf, linkToCounter } from './counter-page.ts';
 import { badge, mainLimitOf, statusOf, usageBar } from './customer.ts';
@@ -6,16 +6,16 @@ import { type Child, h, render, wrappable } from './dom.ts';
 import { escapeName, restriction } from './format.ts';
 import { load } from './request.ts';
 
-const HEADINGS = ['Customer', 'Plan', 'Usage', 'Credits', 'State'];
+const HEADINGS = ['Name', 'Value'];
+const PLAN_HEADINGS = ['Plan', 'Usage', 'Credits', 'State'];
 
-export class CustomerList {
+export class CounterList {
   readonly #container: Element;
   #text = '';
   /** The `after` of each page up to the current one. */
   #pages = [''];
   #results: SearchResults | null = null;
   #failure: string | null = null;
-  #hasPolicies = true;
   #requestId = 0;
 
   constructor(container: Element) {
@@ -23,8 +23,7 @@ export class CustomerList {
     this.#show();
   }
 
-  async refresh(hasPolicies = this.#hasPolicies): Promise<void> {
-    this.#hasPolicies = hasPolicies;
+  async refresh(): Promise<void> {
     this.#requestId += 1;
     const requestId = this.#requestId;
     const query = new URLSearchParams({ search: this.#text, after: this.#pages.at(-1) ?? '' });
@@ -55,21 +54,22 @@ export class CustomerList {
   #show(): void {
     const results = this.#results;
     const oninput = (event: InputEvent) => {
-      this.#text = (event.currentTarget as HTMLInputElement).value.trim();
+      this.#text = (event.currentTarget as HTMLInputElement).value;
       void this.#go(['']);
     };
     const note = results && restriction(results.readable);
-    const rejected = results?.rejected ?? [];
+    const [counters, rejected] = [results?.customers ?? [], results?.rejected ?? []];
+    const hasPlans = [...counters, ...rejected].some(({ plan }) => plan !== null);
     render(
       this.#container,
-      h('h1', {}, 'Customers'),
+      h('h1', {}, 'Counters'),
       h(
         'form',
         { role: 'search', onsubmit: (event: SubmitEvent) => this.#submit(event) },
         h('input', {
           type: 'search',
-          placeholder: 'Search by name…',
-          'aria-label': 'Search customers',
+          placeholder: 'Search by the start of a name…',
+          'aria-label': 'Search counters',
           autocomplete: 'off',
           autocapitalize: 'off',
           spellcheck: 'false',
@@ -81,32 +81,41 @@ export class CustomerList {
         { 'aria-label': 'Recently rejected', hidden: rejected.length === 0 },
         h('h2', {}, 'Recently rejected'),
         // In the order of time, the rows would move under the pointer.
-        table(rejected.toSorted((a, b) => a.name.localeCompare(b.name))),
+        table(
+          rejected.toSorted((a, b) => a.name.localeCompare(b.name)),
+          hasPlans,
+        ),
       ),
       h(
         'section',
-        { 'aria-label': 'Customers' },
-        h('h2', { hidden: rejected.length === 0 }, 'All customers'),
+        { 'aria-label': 'Counters' },
+        h('h2', { hidden: rejected.length === 0 }, 'All counters'),
         this.#failure === null
-          ? results && (results.customers.length > 0 ? table(results.customers) : this.#emptyState(results))
-          : h('p', { class: 'bad', role: 'alert' }, `Could not load the customers: ${this.#failure}.`),
+          ? results && (counters.length > 0 ? table(counters, hasPlans) : this.#emptyState(results))
+          : h('p', { class: 'bad', role: 'alert' }, `Could not load the counters: ${this.#failure}.`),
         this.#pager(results?.next ?? null),
       ),
       note === null ? null : h('small', { class: 'restriction' }, note),
     );
   }
 
-  #emptyState({ meant, next }: SearchResults): Child {
+  #emptyState({ assignable, next, readable }: SearchResults): Child {
     const say = (...content: Child[]) => h('p', { class: 'empty', role: 'status' }, content);
-    const demo = ['To see some, run ', h('code', {}, 'quorate cluster --demo'), '.'];
-    if (!this.#hasPolicies)
-      return say('Customers are the counters under a policy, and this node has no policies. ', demo);
-    if (next !== null || this.#pages.length > 1) return say('There are no customers on this page.');
-    if (this.#text === '') return say('There are no customers yet. ', demo);
-    return say(
-      `No customer starts with “${escapeName(this.#text)}”. Check its spelling and case. `,
-      meant.map((name, at) => [at === 0 ? 'To give a new one a plan, open ' : ' or ', linkToCounter(name)]),
-    );
+    if (readable.length === 0) return null;
+    if (next !== null)
+      return say('The counters on this page were deleted or have expired. The next one may have more.');
+    if (this.#pages.length > 1) return say('There are no more counters.');
+    if (this.#text !== '')
+      return say(
+        `No name starts with “${escapeName(this.#text)}”. Check its spelling and case. `,
+        assignable.map((name, at) => [
+          at === 0 ? 'To give a new customer a plan, open ' : ' or ',
+          linkToCounter(name),
+        ]),
+      );
+    if (!readable.includes('')) return say('There are no counters yet that this token may read.');
+    const command = `curl -d 5 ${location.origin}/counter/apples`;
+    return say('There are no counters yet. To create one, run ', h('code', {}, command));
   }
 
   #pager(next: string | null): Child {
@@ -123,26 +132,33 @@ export class CustomerList {
   }
 }
 
-function table(customers: readonly Customer[]): Child {
+function table(counters: readonly Customer[], hasPlans: boolean): Child {
+  const headings = hasPlans ? [...HEADINGS, ...PLAN_HEADINGS] : HEADINGS;
   const heading = (text: string) => h('th', { scope: 'col', class: text.toLowerCase() }, text);
+  const row = (counter: Customer) =>
+    h(
+      'tr',
+      {},
+      h('th', { class: 'name', scope: 'row' }, linkToCounter(counter.name)),
+      h('td', { class: 'value' }, wrappable(counter.value)),
+      hasPlans ? planCells(counter) : null,
+    );
   return h(
     'table',
-    { class: 'customers' },
-    h('thead', {}, h('tr', {}, HEADINGS.map(heading))),
-    h('tbody', {}, customers.map(row)),
+    { class: 'counters' },
+    h('thead', {}, h('tr', {}, headings.map(heading))),
+    h('tbody', {}, counters.map(row)),
   );
 }
 
-function row(customer: Customer): Child {
-  const { name, plan, credits } = customer;
+function planCells(customer: Customer): Child {
+  const { plan, credits } = customer;
+  if (plan === null) return h('td', { class: 'none', colspan: PLAN_HEADINGS.length });
   const limit = mainLimitOf(customer);
-  return h(
-    'tr',
-    {},
-    h('th', { class: 'customer', scope: 'row' }, linkToCounter(name)),
-    h('td', { class: 'plan' }, plan?.plan ?? '–'),
-    h('td', { class: 'usage' }, limit === undefined ? '–' : usageBar(limit)),
+  return [
+    h('td', { class: 'plan' }, plan.plan ?? '–'),
+    h('td', { class: 'usage' }, limit === undefined ? '–' : usageBar(limit, customer)),
     h('td', { class: credits === undefined ? 'credits none' : 'credits' }, wrappable(credits ?? null)),
     h('td', { class: 'state' }, badge(statusOf(customer))),
-  );
+  ];
 }
