@@ -96,40 +96,37 @@ shellTest('the first example in the README loses nothing with a killed node (nee
   await checkSession(t, withPorts(COUNTING, ports).replace('PID', `${three.nodes[0]?.pid}`));
 });
 
-shellTest(
-  'the app in the README enforces a plan, spends credits and is unblocked (needs curl)',
-  async (t) => {
-    const fileIn = (markdown: string, name: string) =>
-      new RegExp(`^cat > ${name} <<'?END'?\n(.*?)^END$`, 'ms').exec(markdown)?.[1] ?? '';
-    const plans = join(await temporaryDirectory(t), 'plans.yaml');
-    await writeFile(plans, fileIn(ENFORCING, 'plans.yaml'));
-    const fresh = await ProcessCluster.start(1, ['--policies', plans]);
-    t.teardown(() => fresh.dispose());
-    const [port, [appPort]] = [portOf(fresh), await freePorts(1)];
-    const readme = withPorts(ENFORCING, Array(3).fill(port)).replace(/\b3000\b/g, `${appPort}`);
+shellTest('the app in the README enforces a plan, spends credits and is upgraded (needs curl)', async (t) => {
+  const fileIn = (markdown: string, name: string) =>
+    new RegExp(`^cat > ${name} <<'?END'?\n(.*?)^END$`, 'ms').exec(markdown)?.[1] ?? '';
+  const plans = join(await temporaryDirectory(t), 'plans.yaml');
+  await writeFile(plans, fileIn(ENFORCING, 'plans.yaml'));
+  const fresh = await ProcessCluster.start(1, ['--policies', plans]);
+  t.teardown(() => fresh.dispose());
+  const [port, [appPort]] = [portOf(fresh), await freePorts(1)];
+  const readme = withPorts(ENFORCING, Array(3).fill(port)).replace(/\b3000\b/g, `${appPort}`);
 
-    // spec/client/package.test.ts installs the client.
-    const app = fileIn(readme, 'app.mjs').replace("'quorate-client'", "'./client/src/quorate.ts'");
-    start(t, process.execPath, ['--input-type=module', '--eval', app], root);
-    const call = (customer: string) =>
-      fetch(`http://127.0.0.1:${appPort}`, { headers: { 'X-Customer': customer } }).then(
-        ({ ok }) => ok,
-        () => false,
-      );
-    await eventually('the app is listening', async () => (await call('probe')) || null);
+  // spec/client/package.test.ts installs the client.
+  const app = fileIn(readme, 'app.mjs').replace("'quorate-client'", "'./client/src/quorate.ts'");
+  start(t, process.execPath, ['--input-type=module', '--eval', app], root);
+  const call = (customer: string) =>
+    fetch(`http://127.0.0.1:${appPort}`, { headers: { 'X-Customer': customer } }).then(
+      ({ ok }) => ok,
+      () => false,
+    );
+  await eventually('the app is listening', async () => (await call('probe')) || null);
 
-    const { script, session } = sessionOf(readme);
-    const { output } = await startShell(t, `export QUORATE_NODE=127.0.0.1:${port}\n${script}`);
-    t.is(await output, session);
+  const { script, session } = sessionOf(readme);
+  const { output } = await startShell(t, `export QUORATE_NODE=127.0.0.1:${port}\n${script}`);
+  t.is(await output, session);
 
-    // "Change plan" in the dashboard, which spec/dashboard/support.test.ts clicks in a browser.
-    await fetch(`http://127.0.0.1:${port}/counter/api:acme/plan`, {
-      method: 'PUT',
-      body: '{"plan": "pro"}',
-    });
-    t.true(await call('acme'));
-  },
-);
+  // "Change plan" in the dashboard, which spec/dashboard/support.test.ts clicks in a browser.
+  await fetch(`http://127.0.0.1:${port}/counter/api:acme/plan`, {
+    method: 'PUT',
+    body: '{"plan": "pro"}',
+  });
+  t.true(await call('acme'));
+});
 
 shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
   const [tutorial, clone] = [read('docs/tutorial.md'), await temporaryDirectory(t)];

@@ -73,7 +73,7 @@ test.serial('quorate cluster prints working examples and cleans up on exit', asy
   t.deepEqual(await readdir(temporaries), []);
 });
 
-slowTest('the demo rejects five customers until they are unblocked, even with a dead node', async (t) => {
+slowTest('the demo rejects five customers until the cause is removed, even with a dead node', async (t) => {
   const temporaries = await temporaryDirectory(t);
   // As under `npm start`.
   const environment = { TMPDIR: temporaries, QUORATE_POLICIES: 'examples/policies.yaml' };

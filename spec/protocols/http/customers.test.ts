@@ -124,7 +124,8 @@ test('a page skips expired counters, but reads a bounded number of records', asy
 
 test("a shadow policy's own records add no pages to the list", async (t) => {
   const { send, get } = await start(t);
-  for (let at = 0; at < COUNTERS_PER_LIST; at += 1) await send(`POST /counter/visitor:${at}`, 1);
+  const visitors = Array.from({ length: COUNTERS_PER_LIST }, (_, at) => `visitor:${at} 1`);
+  await send('POST /counters', visitors.join('\n'));
   await send('POST /counter/z', 1);
   t.like(await get('?after=w'), { customers: [{ name: 'z' }], next: null });
 });
