@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import type { Browser } from 'playwright-core';
 import { LAUNCHER } from '../built.ts';
-import { eventually } from '../cluster/processes.ts';
+import { eventually, TIMEOUT_MS } from '../cluster/processes.ts';
 
 const REJECTED_CUSTOMERS = 5;
 
@@ -25,6 +25,8 @@ export async function takeScreenshots(browser: Browser, directory: string): Prom
     await page.getByRole('searchbox').blur();
     for (const colorScheme of ['dark', 'light'] as const) {
       await page.emulateMedia({ colorScheme });
+      // On a busy machine, a node that has just started may be reported as slow.
+      await page.locator('html[data-severity="healthy"]').waitFor({ timeout: TIMEOUT_MS });
       await page.screenshot({ path: join(directory, `dashboard-${colorScheme}.png`) });
     }
   } finally {
