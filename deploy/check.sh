@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the files in this directory end to end. It needs root on Debian 12, and changes nothing outside its own namespaces
-# and temporary directories.
+# and temporary directories. It exits with 0 only if the whole check has run and passed, so a missing tool is a failure.
 #
 #     deploy/check.sh               the systemd unit, the image and compose.yaml, after `npm run release`
 #     deploy/check.sh compose       both Compose files, with real nodes but no container engine
@@ -33,9 +33,11 @@ expect() {
   [[ $2 == "$1" ]] || { echo "expected $1, got $2"; exit 1; }
 }
 
-missing() {
-  for tool; do type -P "$tool" >/dev/null || { echo "skipped: $tool is not installed"; return; }; done
-  return 1
+# A check that can't run fails, so that the exit code 0 always means that everything was checked.
+need() {
+  local tool missing=()
+  for tool; do type -P "$tool" >/dev/null || missing+=("$tool"); done
+  ((${#missing[@]} == 0)) || { echo "cannot run this check without: ${missing[*]}" >&2; exit 1; }
 }
 
 value() {
@@ -51,7 +53,7 @@ outside() {
   mkdir "$work"/{upper,work,root} "$cgroup"
   (
     echo $BASHPID > "$cgroup/cgroup.procs"
-    exec unshare --mount --pid --net --uts --ipc --cgroup --fork --kill-child "$0" boot "$work" / "${1:-inside}"
+    exec unshare --mount --pid --net --uts --ipc --cgroup --fork --kill-child "$0" boot "$work" / "$1"
   ) > "$work/console" </dev/null || true
   cat "$work/upper/check.log" || cat "$work/console"
   [[ $(tail -1 "$work/upper/check.log") == passed ]]
@@ -125,7 +127,6 @@ unit() {
 }
 
 image() {
-  missing podman buildah busybox && return
   printf '[storage]\ndriver = "vfs"\nrunroot = "/run/containers"\ngraphroot = "/var/lib/quorate-check"\n' \
     > /etc/containers/storage.conf
   printf '[containers]\ncgroups = "disabled"\n[engine]\ncgroup_manager = "cgroupfs"\n[network]\nnetwork_backend = "netavark"\n' \
@@ -144,6 +145,7 @@ image() {
 # Tests the image `quorate` with the given engine.
 container() {
   local engine=$1 name=quorate-check-$$
+  need "$engine"
   local run=("$engine" run --detach --name "$name" --publish 127.0.0.1:7777:7777 --read-only --volume "$name:/data" quorate)
   "${run[@]}"
   eventually "$engine" exec "$name" quorate members add 127.0.0.1
@@ -160,7 +162,6 @@ container() {
 }
 
 services() {
-  missing podman docker-compose && return
   podman system service --time 0 unix:///run/podman.sock &
   export DOCKER_HOST=unix:///run/podman.sock
   eventually docker-compose --file deploy/compose.yaml up --no-build --detach
@@ -171,7 +172,8 @@ services() {
 }
 
 production() {
-  missing prometheus || outside checklist
+  need prometheus promtool
+  outside checklist
 }
 
 # Boots the machine 10.0.0.$1 inside this one.
@@ -235,17 +237,31 @@ isolated() {
 }
 
 compose() {
-  missing docker-compose busybox grpcurl || isolated compose
+  need docker-compose busybox grpcurl
+  isolated compose
 }
 
 kubernetes() {
-  missing etcd kube-apiserver kube-controller-manager kube-scheduler kubectl grpcurl && return
+  need etcd kube-apiserver kube-controller-manager kube-scheduler kubectl grpcurl
   isolated scheduler
   isolated kubernetes
 }
 
 prometheus() {
-  missing prometheus promtool || isolated prometheus
+  need prometheus promtool
+  isolated prometheus
 }
 
-"${@:-outside}"
+case $#:${1-} in
+  0:)
+    need podman buildah busybox docker-compose
+    outside inside
+    ;;
+  1:compose | 1:kubernetes | 1:prometheus | 1:production | 2:container) "$@" ;;
+  # The script calls itself with these, to boot a machine and to run inside it.
+  4:boot | 1:inside | 1:checklist | 1:idle) "$@" ;;
+  *)
+    echo 'usage: deploy/check.sh [compose | kubernetes | prometheus | production | container ENGINE]' >&2
+    exit 2
+    ;;
+esac
