@@ -1,20 +1,53 @@
 /**
- * `npm run test:full` goes beyond what CI runs: it adds more seeds, larger models, slow variants of scenarios, and the
- * tests of the benchmarks. ava.config.mjs defines the two tiers that CI does run.
+ * `npm run test:full` goes beyond the two tiers of ava.config.mjs: it adds more seeds, larger models, slow variants of
+ * scenarios, and the tests of the benchmarks. With QUORATE_SHARE, any run adds one share of that (see share.ts).
  */
-import test from 'ava';
+import { relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import test, { type Implementation } from 'ava';
+import { parseShare, shareOf } from './share.ts';
 
+/**
+ * Only for assertions that need all seeds in one run. No share sets it, so CI never runs what depends on it. To choose
+ * how much to run, use the functions below.
+ */
 export const isFull = process.env.QUORATE_TESTS === 'full';
 
-/** Declares a test that only `npm run test:full` runs. Other runs list it as skipped. */
-export const slowTest = isFull ? test.serial : test.serial.skip;
+const share = parseShare(process.env.QUORATE_SHARE);
 
-/** Like `slowTest`, for a file's own way of declaring a test. */
-export function slow<Declare extends (title: string, ...rest: never[]) => void>(declare: Declare): Declare {
-  return isFull ? declare : (((title: string) => test.serial.skip(title, () => {})) as Declare);
+/** Whether this run includes the optional work with this name or seed. */
+export function hasTurn(key: string | number): boolean {
+  return isFull || shareOf(key) === share;
 }
 
-/** How many of a property's `count` random cases to run: a fifth in `npm test`, and all of them elsewhere. */
+/** Like `slowTest`, for a file's own way of declaring a test. */
+export function slow<Declare extends (title: string, ...rest: never[]) => void>(declare: Declare) {
+  return (...[title, ...rest]: Parameters<Declare>): void =>
+    hasTurn(title) ? declare(title, ...rest) : test.serial.skip(title, () => {});
+}
+
+/**
+ * Declares a test that runs only in `npm run test:full` and in one share. Other runs list it as skipped, so it must
+ * not depend on another slow test.
+ */
+export const slowTest = slow<(title: string, run: Implementation<[]>) => void>(test.serial);
+
+/**
+ * The seeds 1 to `usual`, followed by those up to `full` whose turn it is. `baseline` is their number without a share.
+ * Derive thresholds of coverage from it, so that a share's extra seeds can only help to reach them.
+ */
+export function seeds(usual: number, full: number): readonly number[] & { readonly baseline: number } {
+  const all = Array.from({ length: full }, (_, at) => at + 1);
+  const chosen = all.filter((seed) => seed <= usual || hasTurn(seed));
+  return Object.assign(chosen, { baseline: isFull ? full : usual });
+}
+
+/** `full` if it is this test file's turn, or else `usual`. One share gets all of the extra work, so keep it under a minute. */
+export function sized<Size>(usual: Size, full: Size): Size {
+  return hasTurn(relative(import.meta.dirname, fileURLToPath(test.meta.file))) ? full : usual;
+}
+
+/** How many of a property's `count` random cases to run: usually a fifth in `npm test`, and all of them elsewhere. */
 export function runs(count: number): number {
-  return process.env.QUORATE_TESTS === 'quick' ? Math.ceil(count / 5) : count;
+  return process.env.QUORATE_TESTS === 'quick' ? sized(Math.ceil(count / 5), count) : count;
 }

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { isFull, slow, slowTest } from '../extent.ts';
+import { sized, slow, slowTest } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
 import { type NodeProcess, ProcessCluster } from './processes.ts';
@@ -9,7 +9,7 @@ const COUNTERS = Array.from({ length: 12 }, (_, index) => `stock-${index}`);
 const STRETCH = 60;
 /** Milliseconds between a client's operations. The pause leaves CPU for nodes that are starting. */
 const PACE = 50;
-const RESTARTS = isFull ? 3 : 1;
+const RESTARTS = sized(1, 3);
 
 interface Scene {
   readonly cluster: ProcessCluster;

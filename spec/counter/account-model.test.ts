@@ -1,5 +1,5 @@
 import test from 'ava';
-import { isFull } from '../extent.ts';
+import { hasTurn } from '../extent.ts';
 import { compareAccounts } from './account-runs.ts';
 
 const MIN_SEEDS = 15;
@@ -53,7 +53,8 @@ for (const [title, workload, rare] of [
   test(`an account agrees with the reference model ${title}`, (t) => {
     const seen = new Set<string>();
     const unseen = () => rare.filter((one) => !seen.has(one));
-    for (let seed = 1; seed <= (isFull || unseen().length > 0 ? MAX_SEEDS : MIN_SEEDS); seed += 1)
-      t.notThrows(() => compareAccounts(seed, workload, seen), `seed ${seed}`);
+    for (let seed = 1; seed <= MAX_SEEDS; seed += 1)
+      if (seed <= MIN_SEEDS || unseen().length > 0 || hasTurn(seed))
+        t.notThrows(() => compareAccounts(seed, workload, seen), `seed ${seed}`);
     t.deepEqual(unseen(), []);
   });

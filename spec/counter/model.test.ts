@@ -14,7 +14,7 @@ import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { apply, isDead, zero } from '../../src/counter/state/state.ts';
 import { encodeState } from '../../src/counter/state/state-format.ts';
 import { type Expiry, type Value, visibleValue } from '../../src/counter/value.ts';
-import { isFull } from '../extent.ts';
+import { seeds } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
 import { answerOf, asOf, CALENDAR, Model } from '../simulation/counter/lifecycle/model.ts';
 import { summaryOf } from '../simulation/counter/lifecycle/usage.ts';
@@ -32,7 +32,7 @@ import {
   voidHold,
 } from './operations.ts';
 
-const SEEDS = isFull ? 2_000 : 200;
+const SEEDS = seeds(200, 2_000);
 const STEPS = 100;
 const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000];
 const IDLE: Expiry = { type: 'idle', time: 3 * SECOND };
@@ -227,7 +227,7 @@ const RARE = [
 
 test('a counter agrees with the reference model under retries, delays and clock jumps', (t) => {
   const seen = new Set<string>();
-  for (let seed = 1; seed <= SEEDS; seed += 1) t.notThrows(() => compare(seed, seen), `seed ${seed}`);
+  for (const seed of SEEDS) t.notThrows(() => compare(seed, seen), `seed ${seed}`);
   t.deepEqual(
     RARE.filter((one) => !seen.has(one)),
     [],

@@ -27,14 +27,14 @@ import {
 import { encodeState } from '../../src/counter/state/state-format.ts';
 import { summaryOf, type Value } from '../../src/counter/value.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
-import { isFull } from '../extent.ts';
+import { seeds } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
 import { at, FakeRows, keyed, opsBatch, resultsIn, sumBatch } from './batches.ts';
 import { add, commit, extend, hold, resize, voidHold } from './operations.ts';
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
 const BALLOT = { epoch: 1, term: 1, round: 0, node: 'a' };
-const SEEDS = isFull ? 150 : 25;
+const SEEDS = seeds(25, 150);
 const STEPS = 250;
 
 /** One replica of a customer, whose every state goes through the encoding. */
@@ -160,13 +160,13 @@ function compareRuns(t: ExecutionContext, seed: number): [sealed: number, untouc
 
 test('runs with and without sealed periods agree', (t) => {
   let [sealed, untouched] = [0, 0];
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
+  for (const seed of SEEDS) {
     t.notThrows(() => {
       const counts = compareRuns(t, seed);
       [sealed, untouched] = [sealed + counts[0], untouched + counts[1]];
     }, `seed ${seed}`);
   }
-  t.true(sealed > (SEEDS * STEPS) / 2 && untouched > sealed / 3, `${untouched} of ${sealed}`);
+  t.true(sealed > (SEEDS.baseline * STEPS) / 2 && untouched > sealed / 3, `${untouched} of ${sealed}`);
 });
 
 test('a hold that reserves nothing still finds its period, for as long as it may be extended', (t) => {

@@ -1,10 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { isFull } from '../extent.ts';
+import { isFull, seeds } from '../extent.ts';
 import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from './counter/lifecycle/run.ts';
 
-const SEEDS = isFull ? 2_000 : 25;
-const LOST_DISK_SEEDS = isFull ? 300 : 4;
+const SEEDS = seeds(25, 2_000);
+const LOST_DISK_SEEDS = seeds(4, 300);
 /** AVA gives up if no test finishes for five minutes. */
 const SEEDS_PER_TEST = 100;
 
@@ -79,20 +79,20 @@ const SCENARIOS = [
   },
 ];
 
-/** Declares the tests that run the seeds from 1 on. The last one fails if one of the `expected` events never happened. */
+/** Declares the tests that run the seeds. The last one fails if one of the `expected` events never happened. */
 function testSeeds(
   { option, title, simulation }: (typeof SCENARIOS)[number],
-  { seeds, losesDisks }: { readonly seeds: number; readonly losesDisks: boolean },
+  { seeds, losesDisks }: { readonly seeds: readonly number[]; readonly losesDisks: boolean },
   expected: readonly string[],
 ): void {
   const draw = losesDisks ? simulation.drawWithLostDisks : simulation.draw;
   const condition = losesDisks ? 'if disks are lost too' : 'under all faults';
   const happened = new Map<string, number>();
   const missing = () => expected.filter((kind) => !happened.has(kind));
-  for (let first = 1; first <= seeds; first += SEEDS_PER_TEST) {
-    const last = Math.min(seeds, first + SEEDS_PER_TEST - 1);
-    test.serial(`seeds ${first} to ${last}: ${title} ${condition}`, async (t) => {
-      for (let seed = first; seed <= last; seed += 1) {
+  for (let at = 0; at < seeds.length; at += SEEDS_PER_TEST) {
+    const batch = seeds.slice(at, at + SEEDS_PER_TEST);
+    test.serial(`seeds ${batch[0]} to ${batch.at(-1)}: ${title} ${condition}`, async (t) => {
+      for (const seed of batch) {
         // Lets AVA report the previous test.
         await setImmediate();
         try {
@@ -103,7 +103,7 @@ function testSeeds(
           throw new Error(`seed ${seed} failed; replay it with: ${command}`, { cause });
         }
       }
-      if (last < seeds) return t.pass();
+      if (at + SEEDS_PER_TEST < seeds.length) return t.pass();
       t.log(Object.fromEntries(happened));
       t.deepEqual(missing(), []);
     });
@@ -119,7 +119,7 @@ for (const scenario of SCENARIOS) {
 const covered = ['growth counted', 'growth out of bounds', 'shrink counted', 'resize superseded'];
 testSeeds(
   { option: '--resizes', title: 'holds are resized in order', simulation: RESIZES, covered },
-  { seeds: isFull ? SEEDS : 8, losesDisks: false },
+  { seeds: seeds(8, 2_000), losesDisks: false },
   covered,
 );
 

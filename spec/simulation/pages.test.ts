@@ -1,13 +1,13 @@
 import test from 'ava';
-import { isFull } from '../extent.ts';
+import { seeds } from '../extent.ts';
 import { run } from './counter/run.ts';
 import { drawExportingPlan } from './plan.ts';
 
-const SEEDS = isFull ? 1_000 : 100;
+const SEEDS = seeds(100, 1_000);
 
 test('under faults, an export is a linearizable snapshot and includes every 202 from the nodes that replied', (t) => {
   let reads = 0;
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
+  for (const seed of SEEDS) {
     try {
       reads += run(drawExportingPlan(seed)).counts['read read'] ?? 0;
     } catch (cause) {
@@ -16,5 +16,5 @@ test('under faults, an export is a linearizable snapshot and includes every 202 
       });
     }
   }
-  t.true(reads > 10 * SEEDS);
+  t.true(reads > 10 * SEEDS.baseline);
 });

@@ -1,14 +1,14 @@
 import test from 'ava';
-import { isFull } from '../extent.ts';
+import { seeds } from '../extent.ts';
 import { FAULTS } from './counter/partial/faults.ts';
 import { PARTIAL } from './counter/partial/run.ts';
 import { Site } from './counter/partial/site.ts';
 
-const SEEDS = Object.keys(FAULTS).length * (isFull ? 60 : 4);
+const SEEDS = seeds(Object.keys(FAULTS).length * 4, Object.keys(FAULTS).length * 60);
 
-test(`seeds 1 to ${SEEDS}: healthy nodes serve every request while a partial failure lasts`, (t) => {
+test(`${SEEDS.length} seeds: healthy nodes serve every request while a partial failure lasts`, (t) => {
   const checked = new Set<string>();
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
+  for (const seed of SEEDS) {
     try {
       for (const [fault, healthy] of Object.entries(PARTIAL.run(PARTIAL.draw(seed)).counts))
         if (healthy > 0) checked.add(fault);

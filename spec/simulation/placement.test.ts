@@ -1,13 +1,13 @@
 import test from 'ava';
 import type { MoveResult } from '../../src/consensus/sync/placement.ts';
-import { isFull } from '../extent.ts';
+import { seeds } from '../extent.ts';
 import { PLACEMENT, SCENARIOS } from './counter/partial/placement.ts';
 import { type Machine, Site } from './counter/partial/site.ts';
 import { loadSimulation } from './table.ts';
 
 const SEEDS = {
-  placement: Object.keys(SCENARIOS).length * (isFull ? 40 : 1),
-  handovers: isFull ? 2_000 : 30,
+  placement: seeds(Object.keys(SCENARIOS).length, Object.keys(SCENARIOS).length * 40),
+  handovers: seeds(30, 2_000),
 };
 
 test('a pin outlasts an automatic handover that is in flight', (t) => {
@@ -58,8 +58,8 @@ test('a repeated move shares the result of the one in progress, and another one 
 });
 
 for (const name of ['placement', 'handovers'] as const)
-  test(`--${name}: seeds 1 to ${SEEDS[name]} pass`, async (t) => {
+  test(`--${name}: ${SEEDS[name].length} seeds pass`, async (t) => {
     const { draw, run } = await loadSimulation(name);
-    for (let seed = 1; seed <= SEEDS[name]; seed += 1)
+    for (const seed of SEEDS[name])
       t.notThrows(() => run(draw(seed)), `replay it with: npm run sim -- --${name} --seed ${seed}`);
   });

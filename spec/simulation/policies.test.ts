@@ -1,12 +1,12 @@
 import test from 'ava';
-import { isFull } from '../extent.ts';
+import { seeds } from '../extent.ts';
 import { POLICIES } from './counter/policies/run.ts';
 
-const SEEDS = isFull ? 2_000 : 60;
+const SEEDS = seeds(60, 2_000);
 
-test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is on one line`, (t) => {
+test(`${SEEDS.length} seeds: every write uses the current plan, and is on one line`, (t) => {
   const happened = new Map<string, number>();
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
+  for (const seed of SEEDS) {
     try {
       for (const [kind, count] of Object.entries(POLICIES.run(POLICIES.draw(seed)).counts))
         happened.set(kind, (happened.get(kind) ?? 0) + count);
@@ -47,7 +47,7 @@ test(`seeds 1 to ${SEEDS}: every write uses the current plan, and is on one line
     'cut',
     'wall clock',
   ])
-    t.true((happened.get(kind) ?? 0) >= SEEDS / 20, kind);
+    t.true((happened.get(kind) ?? 0) >= SEEDS.baseline / 20, kind);
 });
 
 test('the replay check allows for an abandoned batch whose record was dropped before its vote was chosen', (t) => {

@@ -1,8 +1,8 @@
 import test from 'ava';
-import { isFull } from '../extent.ts';
+import { seeds } from '../extent.ts';
 import { BASIC } from './counter/run.ts';
 
-const SEEDS = isFull ? 2_000 : 150;
+const SEEDS = seeds(200, 2_000);
 /** Seeds are split across tests to show progress. */
 const SEEDS_PER_TEST = 100;
 
@@ -42,12 +42,12 @@ const runSeed = (seed: number) => BASIC.run(BASIC.draw(seed));
 const happened = new Map<string, number>();
 const sizes = new Set<number>();
 
-for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
-  const last = first + SEEDS_PER_TEST - 1;
+for (let at = 0; at < SEEDS.length; at += SEEDS_PER_TEST) {
+  const batch = SEEDS.slice(at, at + SEEDS_PER_TEST);
   test.serial(
-    `seeds ${first} to ${last}: the cluster is safe under faults and converges when they stop`,
+    `seeds ${batch[0]} to ${batch.at(-1)}: the cluster is safe under faults and converges when they stop`,
     (t) => {
-      for (let seed = first; seed <= last; seed += 1) {
+      for (const seed of batch) {
         try {
           const report = runSeed(seed);
           sizes.add(report.nodes);
@@ -64,7 +64,7 @@ for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
 
 test.serial('the runs cover every outcome, fault and cluster size', (t) => {
   t.log(Object.fromEntries(happened));
-  for (const kind of EXPECTED_EVENTS) t.true((happened.get(kind) ?? 0) >= SEEDS / 10, kind);
+  for (const kind of EXPECTED_EVENTS) t.true((happened.get(kind) ?? 0) >= SEEDS.baseline / 10, kind);
   t.deepEqual([...sizes].sort(), [3, 4, 5, 6, 7]);
 });
 

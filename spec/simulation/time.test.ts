@@ -1,12 +1,12 @@
 import test from 'ava';
-import { isFull } from '../extent.ts';
+import { seeds } from '../extent.ts';
 import { TIME } from './counter/time.ts';
 
-const SEEDS = isFull ? 1_000 : 30;
+const SEEDS = seeds(30, 1_000);
 
-test(`seeds 1 to ${SEEDS}: a minority of wrong clocks never ends a window early`, (t) => {
+test(`${SEEDS.length} seeds: a minority of wrong clocks never ends a window early`, (t) => {
   const happened = new Map<string, number>();
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
+  for (const seed of SEEDS) {
     try {
       for (const [kind, count] of Object.entries(TIME.run(TIME.draw(seed)).counts))
         happened.set(kind, (happened.get(kind) ?? 0) + count);
@@ -26,5 +26,5 @@ test(`seeds 1 to ${SEEDS}: a minority of wrong clocks never ends a window early`
     'found',
     'missed',
   ])
-    t.true((happened.get(kind) ?? 0) >= SEEDS / 10, kind);
+    t.true((happened.get(kind) ?? 0) >= SEEDS.baseline / 10, kind);
 });

@@ -1,14 +1,13 @@
 /** The gate's acceptance test. A new rule needs a scenario that a user would meet, and a mutant that fails without the rule. */
 import test from 'ava';
 import { Gate } from '../../../src/base/overload/gate.ts';
-import { isFull } from '../../extent.ts';
+import { seeds } from '../../extent.ts';
 import { patchOnLoad } from '../../mutants/mutant.ts';
 import { SCENARIOS, type ScenarioName, violationsOf } from './scenarios.ts';
 
 for (const name of Object.keys(SCENARIOS) as ScenarioName[])
   test.serial(`the gate copes with ${name}`, (t) => {
-    for (let seed = 1; seed <= (isFull ? 10 : 1); seed += 1)
-      t.deepEqual(violationsOf(name, Gate, seed), [], `seed ${seed}`);
+    for (const seed of seeds(1, 10)) t.deepEqual(violationsOf(name, Gate, seed), [], `seed ${seed}`);
   });
 
 const MUTANTS: Record<string, readonly [ScenarioName, from: string, to: string]> = {

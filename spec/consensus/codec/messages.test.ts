@@ -13,7 +13,7 @@ import { withId } from '../../../src/consensus/register/vote.ts';
 import { MAX_FRAME_BYTES } from '../../../src/consensus/transport/channel.ts';
 import { COUNTER_MACHINE, counterVote } from '../../../src/counter/machine.ts';
 import { zero } from '../../../src/counter/state/state.ts';
-import { isFull } from '../../extent.ts';
+import { sized } from '../../extent.ts';
 import { memberMessage } from '../transport/member-messages.ts';
 import {
   aboutCounter,
@@ -123,7 +123,7 @@ test('any message is malformed if it is truncated or has a trailing byte', (t) =
       }
       t.throws(() => decodeMessages(Buffer.concat([whole, Buffer.alloc(1)])), { instanceOf: MalformedError });
     }),
-    { numRuns: isFull ? 100 : 30 },
+    { numRuns: sized(30, 100) },
   );
 });
 

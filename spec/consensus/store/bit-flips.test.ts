@@ -13,14 +13,14 @@ import { encodeContent } from '../../../src/counter/entries/entry.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { restoredContent } from '../../../src/service/backup/records.ts';
 import { RESPONSE } from '../../app/cli/backups.ts';
-import { isFull } from '../../extent.ts';
+import { seeds, sized } from '../../extent.ts';
 import { SeededRandom } from '../../history/random.ts';
 import * as samples from './samples.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
 
 const { allAbove, allEntriesAbove, chosen, counterWrite, persist, row, writeOf } = samples;
 
-const FLIPS = isFull ? 2_000 : 60;
+const FLIPS = seeds(60, 2_000).map((seed) => seed - 1);
 const PAGE = 4_096;
 const LATER = 2 ** 45;
 /** Many of them differ in one bit. */
@@ -182,7 +182,7 @@ async function outcomeOf(directory: string): Promise<'right' | 'damage' | `read 
 for (const [offset, [where, spans]] of Object.entries(SPANS).entries())
   test.serial(`a flipped bit in the ${where} ends in right answers or in a report of damage`, async (t) => {
     const outcomes = { right: 0, damage: 0 };
-    for (let seed = offset; seed < FLIPS; seed += 4) {
+    for (const seed of FLIPS.filter((one) => one % 4 === offset)) {
       const random = new SeededRandom(seed);
       const { file, start, end } = random.pick(spans);
       const directory = await flipped(t, file, start + random.below(end - start), random.below(8));
@@ -201,7 +201,7 @@ test.serial('a key in a branch page may turn into any name next to it', async (t
   const outcomes = new Set<string>();
   // The latest copies of the pages are at the end. In a name, the last digit decides its neighbors.
   const ofNames = SPANS.branches.filter(({ start }) => bytes.toString('latin1', start, start + 4) === 'api:');
-  for (const { file, start } of isFull ? ofNames : ofNames.slice(-8))
+  for (const { file, start } of sized(ofNames.slice(-8), ofNames))
     for (const bit of [0, 1]) {
       const directory = await flipped(t, file, start + 'api:00'.length, bit);
       const isChecked = (await checkStore(COUNTER_MACHINE, directory)).damages.length > 0;

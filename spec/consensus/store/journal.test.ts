@@ -10,7 +10,7 @@ import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { Manifest } from '../../../src/consensus/store/manifest.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
-import { isFull } from '../../extent.ts';
+import { sized } from '../../extent.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
 
@@ -93,7 +93,7 @@ test('writes that are only in the journal survive repeated restarts', async (t) 
 });
 
 /** The distance in bytes between the offsets that are tested. */
-const STRIDE = isFull ? 1 : 3;
+const STRIDE = sized(3, 1);
 
 test('a torn last entry is ignored, wherever it was cut off', async (t) => {
   const { directory, file, content } = await copy(t);

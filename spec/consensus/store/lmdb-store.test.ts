@@ -12,7 +12,7 @@ import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { type CounterRegister, entryKey, type Store } from '../../../src/consensus/store/store.ts';
 import { Writer } from '../../../src/consensus/store/writer.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
-import { isFull, slowTest } from '../../extent.ts';
+import { sized, slowTest } from '../../extent.ts';
 import { storeContract } from './contract.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
 import {
@@ -162,7 +162,7 @@ test('LmdbStore matches MemoryStore after any sequence of writes, checkpoints an
       },
     ),
     // Shrinking would take minutes.
-    { numRuns: isFull ? 300 : 12, endOnFailure: true, includeErrorInReport: true },
+    { numRuns: sized(12, 300), endOnFailure: true, includeErrorInReport: true },
   );
   t.pass();
 });

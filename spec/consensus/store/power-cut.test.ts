@@ -12,7 +12,7 @@ import { mock } from 'node:test';
 import test from 'ava';
 import type { Store, StoreWrite } from '../../../src/consensus/store/store.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
-import { isFull } from '../../extent.ts';
+import { seeds } from '../../extent.ts';
 import { membershipOf } from '../cluster/membership.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
 import {
@@ -41,7 +41,7 @@ const { openLmdbStore } = await import('../../../src/consensus/store/lmdb-store.
 const { DueIndex } = await import('../../../src/consensus/store/due-index.ts');
 const { GROWTH } = await import('../../../src/consensus/store/journal.ts');
 
-const SEEDS = isFull ? 8 : 2;
+const SEEDS = seeds(2, 8);
 const RUNS = 40;
 const JOURNAL = 12_288;
 /** A due time. */
@@ -122,8 +122,8 @@ function voterWrite(before: Store, slot: number, draw: Draw): StoreWrite {
 const WORKLOADS = [
   { title: 'no state that the journal refers to is lost', next: voterWrite, maxWrites: 24, seeds: SEEDS },
   { title: 'no acknowledged write is lost', next: nextWrite, maxWrites: 10, seeds: SEEDS },
-  { title: 'no purged row returns', next: shortLivedWrite, maxWrites: 24, seeds: SEEDS / 2 },
-].flatMap(({ seeds, ...rest }) => Array.from({ length: seeds }, (_, at) => ({ ...rest, seed: at + 1 })));
+  { title: 'no purged row returns', next: shortLivedWrite, maxWrites: 24, seeds: seeds(1, 4) },
+].flatMap(({ seeds, ...rest }) => seeds.map((seed) => ({ ...rest, seed })));
 
 function contentOf(store: Store, slot: number) {
   return {
