@@ -9,7 +9,7 @@ export interface Caught {
   readonly caughtBy: string;
 }
 
-/** By the name of the mutant. */
+/** By the name of the mutant. A pin is only a hint: any change to the protocol can change what a seed does. */
 type Pins = Record<string, Caught>;
 
 const PINS = new URL('./seeds.json', import.meta.url);
@@ -43,6 +43,38 @@ export async function simulate(
     { env: { NODE_COMPILE_CACHE: CACHE, ...process.env } },
   );
   return JSON.parse(stdout) as Caught | null;
+}
+
+/**
+ * How many seeds a test searches when a hint misses. Of 333 hints, 95% were at most 200, and only these simulations had
+ * any above 100: up to 1,171, 4,239, 971, 666 and 291, in this order. Each limit is about five minutes of CPU time or less.
+ */
+const SEARCH_LIMITS: Partial<Record<Required<Mutant>['simulation'], number>> = {
+  basic: 5_000,
+  changes: 5_000,
+  policies: 5_000,
+  partial: 2_500,
+  entries: 1_000,
+};
+const DEFAULT_SEARCH_LIMIT = 500;
+
+/**
+ * Finds a seed that catches `mutant`, by any invariant. It tries `hint` first, and then the seeds 1 to `most`. Throws if
+ * the mutant survives, or if that seed also fails without the mutation, and so proves nothing about the mutant.
+ */
+export async function findSeed(
+  mutant: Mutant,
+  hint: number | undefined,
+  most = SEARCH_LIMITS[mutant.simulation ?? 'basic'] ?? DEFAULT_SEARCH_LIMIT,
+): Promise<Caught> {
+  let caught: Caught | null = null;
+  // The child tries the seeds of the hint's profile first, and that profile may never catch the mutant. So widen the search in steps.
+  for (const limit of [...[50, 500].filter((step) => step < most), most])
+    caught ??= await simulate(mutant, hint ?? 1, limit);
+  if (caught === null) throw new Error(`it survives ${most} seeds`);
+  if ((await simulate(mutant, caught.seed, 0, 'original')) !== null)
+    throw new Error(`seed ${caught.seed} fails even without the mutation`);
+  return caught;
 }
 
 /** Runs the mutant's test in a child process, and returns whether one of its assertions fails. */

@@ -1,8 +1,7 @@
 import { availableParallelism } from 'node:os';
-import { isDeepStrictEqual } from 'node:util';
 import { Command } from 'commander';
 import { integer } from '../command-line.ts';
-import { failsItsScript, readPins, simulate, writePins } from './catch.ts';
+import { failsItsScript, findSeed, readPins, writePins } from './catch.ts';
 import type { Mutant } from './mutant.ts';
 import { ADMISSION_MUTANTS, failsItsTest } from './of-admission.ts';
 import { MUTANTS, SCRIPTED_MUTANTS } from './table.ts';
@@ -16,7 +15,7 @@ interface Options {
 
 const program = new Command('mutants')
   .description(
-    'Check that the simulation catches each mutant, and update the seeds in spec/mutants/seeds.json.',
+    'Check that the simulation catches each mutant, and refresh the hints in spec/mutants/seeds.json.',
   )
   .option('--most <count>', 'maximum number of seeds per mutant', integer(0, 1_000_000), 30_000)
   .option('--only <text>', 'run only mutants whose name, file or rule contains this text', '')
@@ -44,12 +43,10 @@ let survivors = 0;
 
 /** Saves each seed as soon as it is found, so that an interrupted search isn't wasted. */
 async function search(mutant: Mutant): Promise<string> {
-  const caught = await simulate(mutant, pins[mutant.name]?.seed ?? 1, most);
-  if (caught === null) throw new Error(`it survives ${most} seeds`);
-  const isNew = !isDeepStrictEqual(caught, pins[mutant.name]);
-  if (isNew && (await simulate(mutant, caught.seed, 0, 'original')) !== null)
-    throw new Error(`seed ${caught.seed} fails even without the mutation`);
-  pins[mutant.name] = caught;
+  const hint = pins[mutant.name]?.seed;
+  const caught = await findSeed(mutant, hint, most);
+  // A hint that still works stays as it is, even if another invariant now fails first.
+  if (caught.seed !== hint) pins[mutant.name] = caught;
   writePins(pins);
   return `${caught.caughtBy} | ${caught.seed}`;
 }

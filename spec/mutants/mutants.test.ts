@@ -1,28 +1,30 @@
 import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { isFull } from '../extent.ts';
-import { failsItsScript, readPins, simulate } from './catch.ts';
-import { mutate } from './mutant.ts';
+import { hasTurn } from '../extent.ts';
+import { failsItsScript, findSeed, readPins, simulate } from './catch.ts';
+import { type Mutant, mutate } from './mutant.ts';
 import { ADMISSION_MUTANTS } from './of-admission.ts';
 import { MUTANTS, SCRIPTED_MUTANTS } from './table.ts';
 
 const pins = readPins();
+/** A search can outlast AVA's idle timeout. */
+const SEARCH_TIMEOUT_MS = 20 * 60_000;
 
-/** Each mutant takes a process, so CI runs about one in 21. The sample stays the same when mutants are added. */
+/** Each mutant takes a process, so every run has the same one in 21, and the others wait for their share. */
 function isSampled({ name }: { readonly name: string }): boolean {
-  return isFull || hash('sha256', name, 'buffer').readUInt32BE() % 21 === 0;
+  return hasTurn(name) || hash('sha256', name, 'buffer').readUInt32BE() % 21 === 0;
 }
 
 for (const mutant of MUTANTS.filter(isSampled)) {
-  const pinned = pins[mutant.name];
-
-  test.serial(`${mutant.name}: caught by "${pinned?.caughtBy}" at seed ${pinned?.seed}`, async (t) => {
-    t.deepEqual(
-      await simulate(mutant, pinned?.seed ?? 1, 0),
-      pinned,
-      'run `npm run mutants` to find a new seed',
-    );
+  test.serial(`${mutant.name}: caught by the simulation`, async (t) => {
+    t.timeout(SEARCH_TIMEOUT_MS);
+    const hint = pins[mutant.name]?.seed;
+    const refresh = `npm run mutants -- --only ${JSON.stringify(mutant.name)}`;
+    await t.notThrowsAsync(async () => {
+      const { seed, caughtBy } = await findSeed(mutant, hint);
+      if (seed !== hint) t.log(`"${caughtBy}" fails at seed ${seed}. To save this search, run: ${refresh}`);
+    }, `to search more seeds, run: ${refresh}`);
   });
 }
 
@@ -40,10 +42,36 @@ for (const mutant of [...MUTANTS, ...SCRIPTED_MUTANTS, ...ADMISSION_MUTANTS]) {
   });
 }
 
-test('every mutant has a unique name and a seed, and at least 10 are run', (t) => {
+test('every mutant has a unique name, and at least 10 are run', (t) => {
   t.true(MUTANTS.filter(isSampled).length >= 10);
-  t.deepEqual(Object.keys(pins).sort(), MUTANTS.map(({ name }) => name).sort());
   t.is(new Set(MUTANTS.map(({ name }) => name)).size, MUTANTS.length);
+});
+
+/** Many seeds catch it, and many don't. */
+const OCCASIONAL = MUTANTS.find(({ name }) => name === 'a node that lost its disk is readmitted') as Mutant;
+
+test.serial('a wrong or missing hint leads to a search, which is bounded', async (t) => {
+  let wrong = 1_000_000;
+  while ((await simulate(OCCASIONAL, wrong, 0)) !== null) wrong += 1;
+  t.not((await findSeed(OCCASIONAL, wrong)).seed, wrong);
+  await t.notThrowsAsync(findSeed(OCCASIONAL, undefined));
+  await t.throwsAsync(findSeed(OCCASIONAL, wrong, 0), { message: 'it survives 0 seeds' });
+});
+
+test.serial('a seed that also fails without the mutation does not count', async (t) => {
+  // Give both runs a second bug, in another file.
+  const { env } = process;
+  t.teardown(() => {
+    process.env = env;
+  });
+  process.env = {
+    ...env,
+    NODE_OPTIONS: `--import=${import.meta.resolve('./patched.ts')}`,
+    QUORATE_MUTANT: 'a batch record is dropped before it is acknowledged',
+  };
+  await t.throwsAsync(findSeed(OCCASIONAL, undefined), {
+    message: /^seed \d+ fails even without the mutation$/,
+  });
 });
 
 test('a patch that matches zero or multiple times throws', (t) => {

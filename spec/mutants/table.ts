@@ -38,7 +38,7 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [...PAXOS_MUTANTS, ...COUNTERS_M
   )
   .map((mutant) => ({ ...mutant, name: `plain: ${mutant.name}`, simulation: 'plain' }));
 
-/** After adding a mutant, or changing the protocol or the simulation, run `npm run mutants` to update seeds.json. */
+/** seeds.json has hints for the seeds that catch them, which `npm run mutants` refreshes. */
 export const MUTANTS: readonly Mutant[] = [
   ...PAXOS_MUTANTS,
   ...COUNTERS_MUTANTS,
