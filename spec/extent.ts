@@ -4,7 +4,7 @@
  */
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import test, { type Implementation } from 'ava';
+import test from 'ava';
 import { parseShare, shareOf } from './share.ts';
 
 /**
@@ -21,16 +21,16 @@ export function hasTurn(key: string | number): boolean {
 }
 
 /** Like `slowTest`, for a file's own way of declaring a test. */
-export function slow<Declare extends (title: string, ...rest: never[]) => void>(declare: Declare) {
-  return (...[title, ...rest]: Parameters<Declare>): void =>
-    hasTurn(title) ? declare(title, ...rest) : test.serial.skip(title, () => {});
+export function slow<Declare extends (title: string, ...rest: never[]) => void>(declare: Declare): Declare {
+  return ((title: string, ...rest: never[]) =>
+    hasTurn(title) ? declare(title, ...rest) : test.serial.skip(title, () => {})) as Declare;
 }
 
 /**
  * Declares a test that runs only in `npm run test:full` and in one share. Other runs list it as skipped, so it must
  * not depend on another slow test.
  */
-export const slowTest = slow<(title: string, run: Implementation<[]>) => void>(test.serial);
+export const slowTest = slow<typeof test.serial.skip>(test.serial);
 
 /**
  * The seeds 1 to `usual`, followed by those up to `full` whose turn it is. `baseline` is their number without a share.

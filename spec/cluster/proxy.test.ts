@@ -5,7 +5,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/protocols/http/routes/watch.ts';
-import { slow, type slowTest } from '../extent.ts';
+import { slow } from '../extent.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 import { isInstalled, PROXIES, type ProxyProgram, runProxy, snippetOf } from './proxies.ts';
 
@@ -135,7 +135,7 @@ test('a 503 always has a Content-Length', (t) => {
 for (const proxy of PROXIES) {
   const { name } = proxy;
   const check = isInstalled(proxy) ? test : test.skip;
-  const slowCheck = slow<typeof slowTest>(check);
+  const slowCheck = slow(check);
 
   check(`${name} passes names, same-origin writes and watches through, and blocks /peer/`, async (t) => {
     const { url } = await startProxy(t, proxy);

@@ -91,22 +91,25 @@ function testSeeds(
   const missing = () => expected.filter((kind) => !happened.has(kind));
   for (let at = 0; at < seeds.length; at += SEEDS_PER_TEST) {
     const batch = seeds.slice(at, at + SEEDS_PER_TEST);
-    test.serial(`seeds ${batch[0]} to ${batch.at(-1)}: ${title} ${condition}`, async (t) => {
-      for (const seed of batch) {
-        // Lets AVA report the previous test.
-        await setImmediate();
-        try {
-          for (const [kind, count] of Object.entries(simulation.run(draw(seed)).counts))
-            happened.set(kind, (happened.get(kind) ?? 0) + count);
-        } catch (cause) {
-          const command = `npm run sim -- ${option}${losesDisks ? ' --lost-disks' : ''} --seed ${seed}`;
-          throw new Error(`seed ${seed} failed; replay it with: ${command}`, { cause });
+    test.serial(
+      `${batch.length} seeds from ${batch[0]} to ${batch.at(-1)}: ${title} ${condition}`,
+      async (t) => {
+        for (const seed of batch) {
+          // Lets AVA report the previous test.
+          await setImmediate();
+          try {
+            for (const [kind, count] of Object.entries(simulation.run(draw(seed)).counts))
+              happened.set(kind, (happened.get(kind) ?? 0) + count);
+          } catch (cause) {
+            const command = `npm run sim -- ${option}${losesDisks ? ' --lost-disks' : ''} --seed ${seed}`;
+            throw new Error(`seed ${seed} failed; replay it with: ${command}`, { cause });
+          }
         }
-      }
-      if (at + SEEDS_PER_TEST < seeds.length) return t.pass();
-      t.log(Object.fromEntries(happened));
-      t.deepEqual(missing(), []);
-    });
+        if (at + SEEDS_PER_TEST < seeds.length) return t.pass();
+        t.log(Object.fromEntries(happened));
+        t.deepEqual(missing(), []);
+      },
+    );
   }
 }
 

@@ -45,7 +45,7 @@ const sizes = new Set<number>();
 for (let at = 0; at < SEEDS.length; at += SEEDS_PER_TEST) {
   const batch = SEEDS.slice(at, at + SEEDS_PER_TEST);
   test.serial(
-    `seeds ${batch[0]} to ${batch.at(-1)}: the cluster is safe under faults and converges when they stop`,
+    `${batch.length} seeds from ${batch[0]} to ${batch.at(-1)}: the cluster is safe under faults and converges when they stop`,
     (t) => {
       for (const seed of batch) {
         try {
