@@ -62,6 +62,38 @@ test('every page and section that the source, an alert or an example names exist
   }
 });
 
+/** The two pages of rules, which comments and specifications cite by section. */
+const RULES = /\b(protocol|state-machine)\.md/;
+
+/** A list of quoted headings, such as `, "Terms" and "Catch-up"`. It may have rule numbers, and continue on a comment's next line. */
+const CITED_HEADINGS = /(?:(?:[\s*,\d]|and|from|to)+"[^"\n]+")*/;
+
+test('every section that is cited from the protocol or the state machine is on that page', (t) => {
+  const citation = new RegExp(`${RULES.source}(?:#([\\w-]+)|(${CITED_HEADINGS.source}))`, 'g');
+  const sources = ['src', 'spec'].flatMap((directory) =>
+    ['.ts', '.tla', '.md'].flatMap((extension) => files(directory, extension)),
+  );
+  const missing = sources.flatMap((source) =>
+    [...read(source).matchAll(citation)].flatMap(([, name, anchor, list = '']) => {
+      const page = read(`docs/internals/${name}.md`);
+      // "Phase 1" stands for "Phase 1, once per ballot".
+      const headings: string[] = page.match(/(?<=^#+ )[^,\n]+/gm) ?? [];
+      const cited = [...list.matchAll(/"(.+?)"/g)].map(([, heading = '']) => heading);
+      const unknown = cited.filter((heading) => !headings.includes(heading));
+      if (anchor !== undefined && !anchors(page).includes(anchor)) unknown.push(`#${anchor}`);
+      return unknown.map((section) => `${source}: ${name}.md has no ${section}`);
+    }),
+  );
+  t.deepEqual(missing, []);
+});
+
+test("src/consensus doesn't cite the state machine's rules", (t) => {
+  t.deepEqual(
+    files('src/consensus', '.ts').filter((source) => read(source).includes('state-machine.md')),
+    [],
+  );
+});
+
 test('no entry appears twice in the changelog', (t) => {
   const entries: string[] = read('CHANGELOG.md').match(/^- .*/gm) ?? [];
   t.deepEqual(

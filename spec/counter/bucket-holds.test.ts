@@ -1,4 +1,4 @@
-/** Holds on token buckets (docs/internals/protocol.md, "Holds", rule 6). */
+/** Holds on token buckets (docs/internals/state-machine.md, "Holds", rule 6). */
 import test from 'ava';
 import fc from 'fast-check';
 import { ANY_REQUEST } from '../../src/counter/entries/digest.ts';

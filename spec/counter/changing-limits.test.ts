@@ -1,4 +1,4 @@
-/** What happens to a counter when its plan, or the time zone data of its nodes, changes (docs/internals/protocol.md, "Limits"). */
+/** What happens to a counter when its plan, or the time zone data of its nodes, changes (docs/internals/state-machine.md, "Limits"). */
 
 import test from 'ava';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** When a state may be purged (docs/internals/protocol.md, "Purging"). */
+/** When a state may be purged (docs/internals/state-machine.md, "Purging"). */
 
 import test from 'ava';
 import { PURGE_DELAY_MS } from '../../src/base/limits.ts';

@@ -1,4 +1,4 @@
-/** Idempotency keys, sequences, and the rules for recent entries (docs/internals/protocol.md, "Entries"). */
+/** Idempotency keys, sequences, and the rules for recent entries (docs/internals/state-machine.md, "Entries"). */
 
 import test from 'ava';
 import { MAX_RECENT_ENTRIES_BYTES, MAX_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../src/base/limits.ts';

@@ -1,4 +1,4 @@
-/** Calendar limits, token buckets, and the TTLs that follow them (docs/internals/protocol.md, "Limits"). */
+/** Calendar limits, token buckets, and the TTLs that follow them (docs/internals/state-machine.md, "Limits"). */
 import test from 'ava';
 import { periodEnds } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';

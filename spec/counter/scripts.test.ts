@@ -1,4 +1,4 @@
-/** What the state machine does for scripts: their net effect, and the operation that commits it (docs/internals/protocol.md, "Scripts"). */
+/** What the state machine does for scripts: their net effect, and the operation that commits it (docs/internals/state-machine.md, "Scripts"). */
 import { deepStrictEqual, throws } from 'node:assert/strict';
 import test from 'ava';
 import fc from 'fast-check';

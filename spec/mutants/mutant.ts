@@ -5,7 +5,7 @@ import type { SimulationName } from '../simulation/table.ts';
 /** A deliberate bug in the protocol code. */
 export interface Mutant {
   readonly name: string;
-  /** The rule in docs/internals/protocol.md that it breaks. */
+  /** The rule in docs/internals/protocol.md or state-machine.md that it breaks. */
   readonly breaks: string;
   /** The file in src/ in which `from` is replaced by `to`. `from` must occur exactly once. */
   readonly file: string;

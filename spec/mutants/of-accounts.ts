@@ -1,6 +1,6 @@
 import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
-/** Rules of docs/internals/protocol.md, "Accounts", "Credits" and "Activity". */
+/** Rules of docs/internals/state-machine.md, "Accounts", "Credits" and "Activity". */
 export const ACCOUNTS_MUTANTS: readonly Mutant[] = inSimulation('accounts', [
   {
     name: 'a change of zone starts a new period',

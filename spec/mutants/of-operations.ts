@@ -1,6 +1,6 @@
 import { inSimulation, type Mutant } from './mutant.ts';
 
-/** Rules of docs/internals/protocol.md, "Operations". */
+/** Rules of docs/internals/state-machine.md, "Operations". */
 export const OPERATIONS_MUTANTS: readonly Mutant[] = inSimulation('operations', [
   {
     name: 'results use a different time than the one the batch was applied at',

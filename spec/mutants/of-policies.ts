@@ -1,6 +1,6 @@
 import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
-/** Rules of docs/internals/protocol.md, "Assignments" and "Closed periods". */
+/** Rules of docs/internals/state-machine.md, "Assignments" and "Closed periods". */
 export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
   {
     name: 'a proposer does not check the assumed assignment',

@@ -1,6 +1,6 @@
 import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
-/** The rules of docs/internals/protocol.md, "Recovery". */
+/** The rules of docs/internals/state-machine.md, "Recovery". */
 export const RECOVERY_MUTANTS: readonly Mutant[] = inSimulation('entries', [
   {
     name: 'nothing recovers a request',

@@ -5,7 +5,7 @@ const NET_EFFECT = 'counter/net-effect.ts';
 const BATCHER = 'counter/batching/operation-batcher.ts';
 const RUNNER = 'protocols/resp/scripts/runner.ts';
 
-/** Rules of docs/internals/protocol.md, "Scripts". */
+/** Rules of docs/internals/state-machine.md, "Scripts". */
 export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
   {
     name: 'scripts are committed although the total has changed',

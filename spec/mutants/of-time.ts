@@ -1,6 +1,6 @@
 import { inSimulation, type Mutant, type TestedMutant } from './mutant.ts';
 
-/** Rules of docs/internals/protocol.md, "Time" and "Closed time". */
+/** Rules of docs/internals/protocol.md, "Time" and "Closed time", and of the same sections in state-machine.md. */
 export const TIME_MUTANTS: readonly Mutant[] = inSimulation('time', [
   {
     name: 'cluster time follows the local wall clock',

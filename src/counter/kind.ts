@@ -79,7 +79,7 @@ export function scriptEffect(total: ScriptEffect['total'], expiry: Expiry | null
   return expiry?.type === 'lifetime' || expiry?.type === 'idle' ? null : { total, expiry };
 }
 
-/** See docs/internals/protocol.md, "Scripts". */
+/** See docs/internals/state-machine.md, "Scripts". */
 export interface Optimistic<O> {
   /** Whether the guess differs from `value`. */
   isOutdated(value: Value, operation: O): boolean;

@@ -156,7 +156,7 @@ export class CounterCore extends Core<CounterTypes, OperationReply> {
   }
 
   /**
-   * A linearizable read of a counter that may have a TTL (docs/internals/protocol.md, "Time").
+   * A linearizable read of a counter that may have a TTL (docs/internals/state-machine.md, "Time").
    *
    * A read round can't conclude that a counter has expired: a renewal that was applied in time may still be in flight, and
    * the next proposer's clock may be slightly behind. So the first read that finds it expired commits the expiry, and

@@ -1,4 +1,4 @@
-/** The proposer's reservation for the retry of a conflicting command (docs/internals/protocol.md, "Scripts"). `b1?0` expects 0 notes. */
+/** The proposer's reservation for the retry of a conflicting command (docs/internals/protocol.md, "Reservations"). `b1?0` expects 0 notes. */
 import test from 'ava';
 import { ballot, id } from './notes.ts';
 import { ProposerHarness } from './proposer-harness.ts';

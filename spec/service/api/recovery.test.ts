@@ -1,4 +1,4 @@
-/** The counterexample for each rule of docs/internals/protocol.md, "Recovery". Each title starts with the rule's number. */
+/** The counterexample for each rule of docs/internals/state-machine.md, "Recovery". Each title starts with the rule's number. */
 import test from 'ava';
 import { MAX_ALL_OR_NOTHING, MAX_NAME_BYTES, ticks } from '../../../src/base/limits.ts';
 import type { Snapshot } from '../../../src/consensus/store/store.ts';

@@ -1,4 +1,4 @@
-/** Rejections that are served by a read (docs/internals/protocol.md, "Operations", rule 9). */
+/** Rejections that are served by a read (docs/internals/state-machine.md, "Operations", rule 9). */
 import test from 'ava';
 import type { BatchedOperation, Operation } from '../../../src/counter/operation.ts';
 import { type Add, int64Add } from '../../../src/counter/ops/add.ts';

@@ -1,5 +1,5 @@
 ---------------------------------------- MODULE Resize ----------------------------------------
-(* Resizing one hold (docs/internals/protocol.md, "Holds", rules 7 and 8). Each operation is one atomic step. Any request can
+(* Resizing one hold (docs/internals/state-machine.md, "Holds", rules 7 and 8). Each operation is one atomic step. Any request can
    arrive at any time, and any number of times, which covers delays, duplicates and callers that share a revision. *)
 EXTENDS Naturals
 

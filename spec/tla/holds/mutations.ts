@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutations.ts';
 
-/** Each name starts with the number of the rule that the mutation breaks (docs/internals/protocol.md, "Holds"). */
+/** Each name starts with the number of the rule that the mutation breaks (docs/internals/state-machine.md, "Holds"). */
 export const holdMutations: readonly Mutation[] = [
   {
     name: '7: a lower revision is applied',

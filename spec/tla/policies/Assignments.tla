@@ -1,5 +1,5 @@
 -------------------------------------- MODULE Assignments --------------------------------------
-(* How a write gets its customer's current plan (docs/internals/protocol.md, "Assignments").
+(* How a write gets its customer's current plan (docs/internals/state-machine.md, "Assignments").
    Consensus is one atomic step. Each node makes one write, and any batch can arrive late or twice. *)
 EXTENDS Naturals
 

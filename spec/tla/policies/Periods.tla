@@ -1,5 +1,5 @@
 ---------------------------------------- MODULE Periods ----------------------------------------
-(* When a period can be billed (docs/internals/protocol.md, "Closed periods"). There are two periods, and the job
+(* When a period can be billed (docs/internals/state-machine.md, "Closed periods"). There are two periods, and the job
    bills the first. A vote is computed with its proposer's clock, and is chosen or lost any time later. *)
 EXTENDS Naturals
 

@@ -1,5 +1,5 @@
 ---------------------------------------- MODULE Recovery ----------------------------------------
-(* All-or-nothing requests under one key, and their recovery (docs/internals/protocol.md, "Recovery").
+(* All-or-nothing requests under one key, and their recovery (docs/internals/state-machine.md, "Recovery").
    Each counter is a linearizable register. A fence has the same effect as a hold that is declined, so recovery is an attempt
    that places nothing. It may start at any time, because the hold that prompts it may come from a stale replica. *)
 EXTENDS Naturals

@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutations.ts';
 
-/** Each name starts with the number of the rule that the mutation breaks (docs/internals/protocol.md, "Recovery"). */
+/** Each name starts with the number of the rule that the mutation breaks (docs/internals/state-machine.md, "Recovery"). */
 export const recoveryMutations: readonly Mutation[] = [
   {
     name: '1: a fence or a rejection is not stored',

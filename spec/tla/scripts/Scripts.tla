@@ -1,5 +1,5 @@
 ---------------------------------------- MODULE Scripts ----------------------------------------
-(* The optimistic commit of scripts, and the reservation for a retry (docs/internals/protocol.md, "Scripts").
+(* The optimistic commit of scripts, and the reservation for a retry (docs/internals/state-machine.md, "Scripts").
    Consensus is one atomic step, `Vote`. Every script reads the total and writes back that value plus 1. *)
 EXTENDS Naturals, Sequences, FiniteSets
 

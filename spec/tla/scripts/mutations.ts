@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutations.ts';
 
-/** Each name starts with the number of the rule that the mutation breaks (docs/internals/protocol.md, "Scripts"). */
+/** Each name starts with the number of the rule that the mutation breaks (docs/internals/state-machine.md, "Scripts"). */
 export const scriptMutations: readonly Mutation[] = [
   {
     name: '2: a round is committed although the value has changed',

@@ -1,4 +1,4 @@
-/** Says independently of the nodes' state machine what one batch may do to a hold (docs/internals/protocol.md, "Holds", rule 7). */
+/** Says independently of the nodes' state machine what one batch may do to a hold (docs/internals/state-machine.md, "Holds", rule 7). */
 
 import { isDeepStrictEqual } from 'node:util';
 import type { ApplyContext } from '../../../src/consensus/register/machine.ts';

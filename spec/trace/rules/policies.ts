@@ -1,5 +1,5 @@
 /**
- * Rules of docs/internals/protocol.md, "Assignments", "Closed periods" and "Accounts". The checker computes states with the nodes' own state
+ * Rules of docs/internals/state-machine.md, "Assignments", "Closed periods" and "Accounts". The checker computes states with the nodes' own state
  * machine, so these rules say independently what one batch may do.
  */
 import { isDeepStrictEqual } from 'node:util';

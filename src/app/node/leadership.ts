@@ -1,4 +1,4 @@
-/** The operator's side of a handover: addresses instead of IDs, and a bound on the wait. See sync/placement.ts. */
+/** The operator's side of a handover: addresses instead of IDs, and a bound on the wait. See src/consensus/sync/placement.ts. */
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { HANDOVER_TIMEOUT_TICKS, TICK_MS } from '../../base/limits.ts';

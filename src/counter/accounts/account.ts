@@ -1,6 +1,6 @@
 /**
  * The rules of a counter under a policy with history: what fits, who pays, and what a refund or a reset undoes
- * (docs/internals/protocol.md, "Accounts"). Times are Unix times in milliseconds.
+ * (docs/internals/state-machine.md, "Accounts"). Times are Unix times in milliseconds.
  */
 
 import { MAX_LINES, REFUNDABLE_RUNS } from '../../base/limits.ts';

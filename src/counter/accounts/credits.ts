@@ -1,6 +1,6 @@
 /**
  * What a counter's value knows about its grants of prepaid credits, and about who paid for its latest charges
- * (docs/internals/protocol.md, "Credits"). A grant's ID is only in its entry. Times are Unix times in milliseconds.
+ * (docs/internals/state-machine.md, "Credits"). A grant's ID is only in its entry. Times are Unix times in milliseconds.
  */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';

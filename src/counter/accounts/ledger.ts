@@ -1,5 +1,5 @@
 /**
- * What a period has besides its meter under a policy with history (docs/internals/protocol.md, "Accounts"). Limits say what may
+ * What a period has besides its meter under a policy with history (docs/internals/state-machine.md, "Accounts"). Limits say what may
  * happen next, and operators change them freely. Lines say what happened, and only usage changes them.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';

@@ -1,4 +1,4 @@
-/** A digest detects a key that is reused for another request (docs/internals/protocol.md, "Idempotency keys"). */
+/** A digest detects a key that is reused for another request (docs/internals/state-machine.md, "Idempotency keys"). */
 
 /** A digest has 66 bits of a SHA-256 hash in base64url. */
 export const DIGEST_LENGTH = 11;

@@ -1,5 +1,5 @@
 /**
- * What a counter's value knows about its holds: only totals, grouped by expiry (docs/internals/protocol.md, "Holds"). Each hold's
+ * What a counter's value knows about its holds: only totals, grouped by expiry (docs/internals/state-machine.md, "Holds"). Each hold's
  * details are in its entry. A hold is live exactly as long as the value contains its group.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';

@@ -1,5 +1,5 @@
 /**
- * Enforces the `assign` permission where the origin has no policy for a counter (docs/internals/protocol.md, "Protected counters").
+ * Enforces the `assign` permission where the origin has no policy for a counter (docs/internals/state-machine.md, "Protected counters").
  * The origin decides by the state that it knows, and the proposer checks that the counter still has such a state.
  */
 

@@ -1,5 +1,5 @@
 /**
- * How a policy decides an operation's bounds (docs/internals/protocol.md, "Assignments"). Only the origin knows policies. It resolves
+ * How a policy decides an operation's bounds (docs/internals/state-machine.md, "Assignments"). Only the origin knows policies. It resolves
  * one against the assignment that it knows, and the proposer checks that the counter still has that assignment.
  */
 

@@ -4,7 +4,7 @@ import { rejected, succeeded } from '../result.ts';
 
 /**
  * Reports and renews a counter's decision on an all-or-nothing request. If there is none, it stores a rejection, so that a
- * delayed hold loses. Only recovery sends it (docs/internals/protocol.md, "Recovery").
+ * delayed hold loses. Only recovery sends it (docs/internals/state-machine.md, "Recovery").
  */
 export const FENCE = { type: 'fence-hold' } as const;
 

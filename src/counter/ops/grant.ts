@@ -11,7 +11,7 @@ import type { WithPlan } from '../limits/policy.ts';
 import { type Rejection, rejected, succeeded, withReport } from '../result.ts';
 import type { Value } from '../value.ts';
 
-/** Adds prepaid credits, once per ID (docs/internals/protocol.md, "Credits"). */
+/** Adds prepaid credits, once per ID (docs/internals/state-machine.md, "Credits"). */
 export interface GrantCredits extends WithPlan, Authored {
   readonly type: 'grant';
   /** The ID whose hash is in the key. */

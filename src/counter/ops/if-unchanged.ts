@@ -51,7 +51,7 @@ const MAX_WRITES = 3;
 
 /**
  * Commits the outcome of scripts: applies `writes` in order if the counter still has the value that the scripts ran
- * against, and is rejected with `not met` otherwise (docs/internals/protocol.md, "Scripts").
+ * against, and is rejected with `not met` otherwise (docs/internals/state-machine.md, "Scripts").
  */
 export interface IfUnchanged {
   readonly type: 'if-unchanged';

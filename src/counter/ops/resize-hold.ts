@@ -21,7 +21,7 @@ import { isTransient, type OperationResult, rejected, succeeded } from '../resul
 import { type Value, valueWith } from '../value.ts';
 
 /**
- * Changes the amount of a live hold, or leaves the hold as it is (docs/internals/protocol.md, "Holds", rules 7 and 8). Its bounds are
+ * Changes the amount of a live hold, or leaves the hold as it is (docs/internals/state-machine.md, "Holds", rules 7 and 8). Its bounds are
  * UNBOUNDED unless a policy supplies them.
  */
 export interface ResizeHold extends Bounds {

@@ -8,7 +8,7 @@ import { rejected, succeeded, withReport } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 
 /**
- * Raises the revoked part of a grant to `total`, so repeats and reordering are harmless (docs/internals/protocol.md, "Credits"). If
+ * Raises the revoked part of a grant to `total`, so repeats and reordering are harmless (docs/internals/state-machine.md, "Credits"). If
  * there is no grant yet, it applies to the one that may still arrive.
  */
 export interface Revoke extends Authored {

@@ -1,5 +1,5 @@
 /**
- * Old periods stay encoded in a state, so that a write doesn't decode, walk and encode them (docs/internals/protocol.md,
+ * Old periods stay encoded in a state, so that a write doesn't decode, walk and encode them (docs/internals/state-machine.md,
  * "Sealed periods"). This is only an encoding: a state means the same as its `unsealed` form.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';

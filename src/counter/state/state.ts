@@ -1,5 +1,5 @@
 /**
- * The replicated state of a counter, and the two commands that change it (docs/internals/protocol.md, "State machine").
+ * The replicated state of a counter, and the two commands that change it (docs/internals/state-machine.md, "State").
  */
 
 import { MAX_CLOSED_PERIODS, MAX_LIMITS, MAX_LINES, PURGE_DELAY_MS } from '../../base/limits.ts';
@@ -185,7 +185,7 @@ function eraOf(value: Value, { stored }: ApplyContext): number {
 
 /**
  * What the closed time leaves of a state's value, for a clock that shows `now`. Null if it makes no difference, as is always
- * the case unless that clock is behind it (docs/internals/protocol.md, "Closed time").
+ * the case unless that clock is behind it (docs/internals/state-machine.md, "Closed time").
  */
 export function closedValue(state: CounterState, closed: ClosedTimes, now: number): Value | null {
   if (!hasTimes(state)) return null;
@@ -470,7 +470,7 @@ function hasEnded(state: CounterState, time: number): boolean {
 }
 
 /**
- * Whether `state` is equivalent to the zero state, so that its record can be purged (docs/internals/protocol.md, "Purging").
+ * Whether `state` is equivalent to the zero state, so that its record can be purged (docs/internals/state-machine.md, "Purging").
  * `time` is the cluster time, or 0 if it isn't known. A majority has the rows of all entries up to `evictionPoint`.
  */
 export function isDead(

@@ -1,5 +1,5 @@
 /**
- * The coordinator of a request that adds to several counters, all or nothing (docs/internals/protocol.md, "Several counters"). If it
+ * The coordinator of a request that adds to several counters, all or nothing (docs/internals/state-machine.md, "Several counters"). If it
  * crashes or times out, recovery.ts finishes the request.
  */
 

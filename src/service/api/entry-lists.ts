@@ -40,7 +40,7 @@ type CoreRead = Extract<CounterCoreReply, { readonly type: 'read' }>;
 type Chosen = Vote<CounterState> | null;
 
 /**
- * Lists entries, a linearizable page at a time (docs/internals/protocol.md, "Listing entries").
+ * Lists entries, a linearizable page at a time (docs/internals/state-machine.md, "Listing entries").
  *
  * The rows of live holds lie among those of a day's ended ones, so a scan takes many turns. It follows the changes to the
  * rows meanwhile, and so ends with the entries of a single chosen vote, without pausing writes or pinning a snapshot.

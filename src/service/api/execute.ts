@@ -201,7 +201,7 @@ export interface Read {
   readonly unresponsive: readonly Address[];
 }
 
-/** backup/records.ts has the format of the records. */
+/** src/service/backup/records.ts has the format of the records. */
 export interface Backup<T extends object = object> {
   /** The IDs of the nodes that founded the cluster, as far as the exporting node knows. That is at least a majority of them. */
   readonly cluster: readonly string[];

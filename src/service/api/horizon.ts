@@ -11,7 +11,7 @@ import { stateIn } from '../../counter/machine.ts';
 const HORIZON_RETRY_TICKS = ticks(500);
 
 /**
- * Decides how far this node may raise the horizon (docs/internals/protocol.md, "Recovery", rule 4). Recovery needs the decisions of a
+ * Decides how far this node may raise the horizon (docs/internals/state-machine.md, "Recovery", rule 4). Recovery needs the decisions of a
  * request's other counters, so the horizon must not pass the placement of a hold that is still unfinished.
  */
 export class Horizon {

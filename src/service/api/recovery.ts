@@ -1,5 +1,5 @@
 /**
- * Finishes the all-or-nothing requests that their coordinators have left behind (docs/internals/protocol.md, "Recovery"). It follows the
+ * Finishes the all-or-nothing requests that their coordinators have left behind (docs/internals/state-machine.md, "Recovery"). It follows the
  * status recovery of parallel commits (Taft et al., CockroachDB: The Resilient Geo-Distributed SQL Database, 2020, section 3.1.1).
  */
 

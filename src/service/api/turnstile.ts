@@ -1,5 +1,5 @@
 /**
- * Limits the all-or-nothing requests that a node coordinates for one counter (docs/internals/protocol.md, "Hot counters"). Once a request has
+ * Limits the all-or-nothing requests that a node coordinates for one counter (docs/internals/state-machine.md, "Hot counters"). Once a request has
  * placed a hold, it can't be shed, and leaving it unfinished costs its counters more than finishing it. So the excess waits here.
  */
 import { COMMIT_TIMEOUT_TICKS } from '../../base/limits.ts';

@@ -1,5 +1,5 @@
 /**
- * The reference model of a counter under a policy with history (docs/internals/protocol.md, "Closed periods" to "Credits"): what fits,
+ * The reference model of a counter under a policy with history (docs/internals/state-machine.md, "Closed periods" to "Credits"): what fits,
  * who pays, and what is kept. model.ts has the rules of all other counters. Clocks never go back here, and zones have fixed offsets.
  */
 import { expiryOf } from '../../../../src/counter/holds/hold-groups.ts';

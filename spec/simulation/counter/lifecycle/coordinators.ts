@@ -37,7 +37,7 @@ export const REASONS: Reasons = { addressOf: (node) => node, doubts: () => '', r
 const COMMIT = { type: 'commit-hold', amount: null, force: true } as const;
 
 /**
- * Runs all-or-nothing requests with the real coordinator, and checks its guarantees (docs/internals/protocol.md, "Several counters").
+ * Runs all-or-nothing requests with the real coordinator, and checks its guarantees (docs/internals/state-machine.md, "Several counters").
  * Coordinators die between any two operations, time out, and work on the same key at once.
  */
 export class Coordinators {

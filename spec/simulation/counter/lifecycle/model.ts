@@ -1,5 +1,5 @@
 /**
- * The reference for what each operation does and how it is answered (docs/internals/protocol.md, "Idempotency keys" and "Holds").
+ * The reference for what each operation does and how it is answered (docs/internals/state-machine.md, "Idempotency keys" and "Holds").
  * It stands for a counter that sees all operations in one order, and that never evicts, purges or forgets anything.
  */
 

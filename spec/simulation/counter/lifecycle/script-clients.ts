@@ -51,7 +51,7 @@ const SCRIPTS_PER_CLIENT = 4;
 const EXTRA_VOTES = 12;
 const CONTENTION_TIMEOUT_MS = 5_000;
 
-/** Connections that send scripts, and check that they are atomic and linearizable (docs/internals/protocol.md, "Scripts"). */
+/** Connections that send scripts, and check that they are atomic and linearizable (docs/internals/state-machine.md, "Scripts"). */
 export class ScriptClients {
   readonly random: SeededRandom;
   readonly #world: LifecycleWorld;

@@ -1,5 +1,5 @@
 /**
- * What users expect of a counter's value (docs/internals/protocol.md, "Limits" and "Holds"). `Usage` shares no code with src/counter, and
+ * What users expect of a counter's value (docs/internals/state-machine.md, "Limits" and "Holds"). `Usage` shares no code with src/counter, and
  * keeps things the slow way: each hold by itself, with references to the total and the meters that it was placed in.
  */
 import { heldIn, prepaidIn } from '../../../../src/counter/holds/hold-groups.ts';

@@ -238,7 +238,7 @@ export class Account {
     const isWithin = own.some(({ allowance }) => included <= allowance);
     this.demand(isWithin, 'limit', `the period of ${name} includes ${included / UNIT} units`);
     if (mode !== 'enforce') return;
-    // The ways in which a hold can lose what backed it (docs/internals/protocol.md, "Accounts").
+    // The ways in which a hold can lose what backed it (docs/internals/state-machine.md, "Accounts").
     const areHoldsExcused =
       this.forcedCommits.possible > 0 ||
       plans.some(({ allowance }) => allowance !== plans[0]?.allowance) ||
@@ -256,7 +256,7 @@ export class Account {
   }
 }
 
-/** What fits in `value`, by the formula of docs/internals/protocol.md, "Accounts". */
+/** What fits in `value`, by the formula of docs/internals/state-machine.md, "Accounts". */
 function roomIn({ meters, holds, account }: Value, terms: Terms, time: number): bigint {
   const open = meters.filter(({ history }) => history?.status === 'open');
   const period = open.find(({ id }) => id === terms.calendar) ?? open.at(-1);

@@ -1,4 +1,4 @@
-/** Runs in which plans change while clients write and a job bills them (docs/internals/protocol.md, "Assignments" to "Credits"). */
+/** Runs in which plans change while clients write and a job bills them (docs/internals/state-machine.md, "Assignments" to "Credits"). */
 
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../../src/base/limits.ts';
 import type { NodeId, Vote } from '../../../../src/consensus/paxos/ballot.ts';

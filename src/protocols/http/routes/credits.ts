@@ -1,4 +1,4 @@
-/** The routes of a counter's prepaid credits (docs/internals/protocol.md, "Credits"). */
+/** The routes of a counter's prepaid credits (docs/internals/state-machine.md, "Credits"). */
 
 import type { ErrorCode } from '../../../base/error-codes.ts';
 import { MAX_GRANTS, UNLIMITED } from '../../../base/limits.ts';

@@ -1,4 +1,4 @@
-/** The routes of a hold (docs/internals/protocol.md, "Holds"). */
+/** The routes of a hold (docs/internals/state-machine.md, "Holds"). */
 
 import type { ErrorCode } from '../../../base/error-codes.ts';
 import { quote } from '../../../base/observe/quote.ts';

@@ -6,7 +6,7 @@
  * - Order: a request starts once all earlier ones on its connection are answered, unless they share a `Lane`.
  * - Memory: a connection stops reading while its input or output is backed up, and all connections share one
  *   budget.
- * - CPU: a connection may parse a limited number of bytes per turn of the event loop (overload/scheduler.ts).
+ * - CPU: a connection may parse a limited number of bytes per turn of the event loop (src/base/overload/scheduler.ts).
  */
 
 import type { ServerResponse } from 'node:http';

@@ -1,4 +1,4 @@
-/** Decides how long a job may run on each thread. Work is measured in steps (see lua/metering.ts). */
+/** Decides how long a job may run on each thread. Work is measured in steps (see src/protocols/lua/metering.ts). */
 import { SCRIPT_CPU_LIMIT_MS, SCRIPT_WALL_LIMIT_MS } from '../../../base/limits.ts';
 import { LimitExceeded } from '../../lua/machine.ts';
 

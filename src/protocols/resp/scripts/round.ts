@@ -2,7 +2,7 @@
  * The contract between the main thread and the threads that run Lua.
  *
  * A round runs the waiting scripts of one counter against a copy of its value. It has no side effects, so it can be
- * discarded and repeated at any time. Only its net effect is replicated (docs/internals/protocol.md, "Scripts").
+ * discarded and repeated at any time. Only its net effect is replicated (docs/internals/state-machine.md, "Scripts").
  */
 import type { Operation } from '../../../counter/operation.ts';
 import type { Write } from '../../../counter/ops/if-unchanged.ts';

@@ -1,7 +1,7 @@
 /**
  * Makes scripts atomic and linearizable with optimistic concurrency control (Kung and Robinson, On Optimistic Methods for
  * Concurrency Control, 1981). The waiting scripts of a counter run against this node's latest value, and their net effect
- * is committed only if the counter still has that value. Otherwise they run again (docs/internals/protocol.md, "Scripts").
+ * is committed only if the counter still has that value. Otherwise they run again (docs/internals/state-machine.md, "Scripts").
  */
 
 import { SCRIPT_QUEUE_TIMEOUT_MS } from '../../../base/limits.ts';
