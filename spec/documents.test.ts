@@ -20,6 +20,7 @@ const documents = [
   'CHANGELOG.md',
   'client/README.md',
   'examples/README.md',
+  'src/consensus/README.md',
   ...files('docs', '.md'),
 ];
 const reference = read('docs/reference.md');

@@ -1,6 +1,6 @@
 import type { Mutant } from './mutant.ts';
 
-/** The mutants of src/counter, src/consensus/engine and src/consensus/sync that the basic simulation catches. */
+/** The mutants of sums, states and the engine that the basic simulation catches. */
 export const COUNTERS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a 202 is sent before the increment is durable',

@@ -421,7 +421,7 @@ const SEMANTICS: readonly Mutant[] = [
   },
 ];
 
-/** Rules of docs/internals/state-machine.md, from "Limits" to "Several counters". */
+/** Rules of docs/internals/protocol.md, "Entries", and of state-machine.md, from "Limits" to "Several counters". */
 export const ENTRIES_MUTANTS: readonly Mutant[] = inSimulation('entries', [...MECHANISM, ...SEMANTICS]);
 
 /** These need a history that a random search rarely finds. A scripted test catches each. */

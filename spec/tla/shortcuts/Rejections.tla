@@ -1,6 +1,6 @@
 --------------------------------------- MODULE Rejections ---------------------------------------
 (* One request that is rejected by a linearizable read instead of a vote (docs/internals/state-machine.md, "Operations", rule 9,
-   and src/counter/batching/operation-batcher.ts). The counter is either missing or full. *)
+   and src/counter/batching/read-first.ts). The counter is either missing or full. *)
 EXTENDS Naturals, Sequences
 
 CONSTANTS MaxVotes, MaxTime
