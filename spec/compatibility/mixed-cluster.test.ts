@@ -43,7 +43,8 @@ const RELEASE = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
       for (const node of running) {
         t.is((await node.request('POST', '/counter/apples', '1')).status, 200);
         // The second node gets a replay, which it has to find in the other release's entry.
-        t.is((await node.request('POST', `/counter/apples?key=${stopped.id}&max=1000`, '10')).status, 200);
+        const keyed = { method: 'POST', body: '10', headers: { 'idempotency-key': `order-${stopped.id}` } };
+        t.is((await fetch(`${node.url}/counter/apples?max=1000`, keyed)).status, 200);
       }
       total += 12;
       await stopped.start();

@@ -1,10 +1,9 @@
 import test from 'ava';
-import { AssertionFailure, onAssertionFailure } from '../../src/base/assert.ts';
 import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
-import { isTermBallot } from '../../src/consensus/paxos/ballot.ts';
 import { StolenIdentity } from '../../src/consensus/register/delivery.ts';
 import { withId } from '../../src/consensus/register/vote.ts';
 import { ProcessCluster, toleratePauses } from '../cluster/processes.ts';
+import { seeds } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
 import { findSeed, readPins } from '../mutants/catch.ts';
 import { ASSERTION_MUTANTS } from '../mutants/of-assertions.ts';
@@ -18,7 +17,6 @@ for (const mutant of ASSERTION_MUTANTS)
 test.serial('a node that fails an assertion exits with 76, and the cluster stays exact', async (t) => {
   toleratePauses();
   const bug = `export QUORATE_MUTANT='the commit point goes back' NODE_OPTIONS=--import=${import.meta.resolve('../mutants/patched.ts')}`;
-  // The leader moves its commit point slot by slot, so it can't skip the bug.
   const cluster = await ProcessCluster.spawn(3, ['--minority', 'reject'], false, undefined, [bug, bug, bug]);
   t.teardown(() => cluster.dispose());
   await cluster.configure();
@@ -43,9 +41,9 @@ const NODES = ['a', 'b', 'c'];
 function corrupted<T>(value: T, random: SeededRandom, key = ''): T {
   const change = <V>(other: V) => (random.chance(0.15) ? other : value) as T;
   if (typeof value === 'number') {
-    const least = key === 'round' && value > 0 ? 1 : 0;
-    const isFixed = key === 'round' && isTermBallot({ epoch: 1, term: 1, round: value, node: '' });
-    return isFixed ? value : change(Math.max(least, value + random.pick([-3, -1, 1, 3])));
+    // The decoders check whether a ballot is a term ballot, so it must keep its kind.
+    if (key === 'round' && value === 0) return value;
+    return change(Math.max(key === 'round' ? 1 : 0, value + random.pick([-3, -1, 1, 3])));
   }
   if (typeof value === 'string') return NODES.includes(value) ? change(random.pick(NODES)) : value;
   if (typeof value === 'boolean') return change(!value);
@@ -84,17 +82,25 @@ function runWithLies(seed: number): void {
 }
 
 test.serial('nothing that a peer sends trips an assertion', (t) => {
-  const failures: string[] = [];
-  let seed = 1;
-  t.teardown(onAssertionFailure(({ stack }) => failures.push(`seed ${seed}: ${stack}`)));
-  for (; seed <= Number(process.env.N ?? 300); seed += 1) {
+  for (const seed of seeds(300, 3_000)) {
     try {
       runWithLies(seed);
-    } catch (error) {
-      // A state with a batch that the node never sent means that it has a clone, which it has always stopped for.
-      if (!(error instanceof StolenIdentity || error instanceof AssertionFailure))
-        throw new Error(`seed ${seed}`, { cause: error });
+    } catch (cause) {
+      // A state with a batch that the node never sent means that it has a clone. It stops for that, but not as for a bug.
+      if (!(cause instanceof StolenIdentity)) throw new Error(`seed ${seed} failed`, { cause });
     }
   }
-  t.deepEqual(failures, []);
+  t.pass();
+});
+
+test('a heartbeat with a ballot from a later epoch does not make the leader reuse its term', (t) => {
+  const cluster = TestCluster.led();
+  const { core } = cluster.testNode('a');
+  const highest = { epoch: 2, term: 5, round: 1, node: 'b' };
+  const heartbeat = { epoch: 1, commitPoint: null, highest, leader: null, isCandidate: true, position: 9 };
+  core.receive('b', [{ type: 'heartbeat', ...heartbeat }]);
+  const leader = cluster.testNode('a');
+  leader.turn();
+  const types = leader.frames.flatMap(({ messages }) => messages.map(({ type }) => type));
+  t.false(types.includes('prepareAll'));
 });

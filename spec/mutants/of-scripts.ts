@@ -51,14 +51,14 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
   },
   {
     name: 'a conflict reserves no vote',
-    breaks: 'Scripts, 5',
+    breaks: 'Reservations, 1',
     file: 'consensus/paxos/reservation.ts',
     from: 'machine.conflicts(state, command, time)',
     to: 'false',
   },
   {
     name: 'the proposer does not apply a retry first',
-    breaks: 'Scripts, 5',
+    breaks: 'Reservations, 1',
     file: 'consensus/paxos/backlog.ts',
     from: '[command, ...commands.filter((other) => !machine.isSameLane(command, other))];',
     to: 'at < 0 ? [...commands, command] : commands.with(at, command);',
@@ -86,14 +86,14 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
   },
   {
     name: 'a vote rejects all conflicting batches',
-    breaks: 'Scripts, 6',
+    breaks: 'Reservations, 2',
     file: 'consensus/paxos/backlog.ts',
     from: 'if (this.reservation !== null) return false;',
     to: 'if (this.reservation !== null) return true;',
   },
   {
     name: "the proposer's reservation never expires",
-    breaks: 'Scripts, 7',
+    breaks: 'Reservations, 3',
     file: 'consensus/paxos/reservation.ts',
     from: 'environment.now + environment.reservation(machine.origin(this.#conflict));',
     to: 'Infinity;',

@@ -65,7 +65,9 @@ export class SharedRegisters implements Shared {
     return { standing, highest, commitPoint, purgePoint, acks: this.#environment.acks };
   }
 
+  /** Ignores a ballot from a later epoch. It would hide the highest one of this epoch, which the next term must outbid. */
   see(ballot: Ballot): void {
+    if (ballot.epoch > this.#environment.epoch) return;
     if (isTermBallot(ballot)) this.highestTerm = higherBallot(this.highestTerm, ballot);
     if (compareBallots(ballot, this.highest) <= 0) return;
     this.highest = ballot;

@@ -1,4 +1,4 @@
-import { present } from '../../base/assert.ts';
+import { assert, present } from '../../base/assert.ts';
 import {
   COUNTERS_PER_PAGE,
   FLAPPING_LINK_MS,
@@ -413,6 +413,7 @@ export class Election {
     const engine = this.#engine;
     const { environment, shared } = engine;
     const term = new Term(engine, nextTerm(shared.highest, environment.epoch, environment.self));
+    assert(compareBallots(term.ballot, shared.standing) > 0, 'a leader never reuses a term ballot');
     shared.promise(term.ballot);
     engine.tracing?.termBegun(term.ballot);
     this.#leaderlessSince = null;
