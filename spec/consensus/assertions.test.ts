@@ -101,6 +101,6 @@ test('a heartbeat with a ballot from a later epoch does not make the leader reus
   core.receive('b', [{ type: 'heartbeat', ...heartbeat }]);
   const leader = cluster.testNode('a');
   leader.turn();
-  const types = leader.frames.flatMap(({ messages }) => messages.map(({ type }) => type));
-  t.false(types.includes('prepareAll'));
+  // A new term starts with a write. The leader used to start one after another, all with the ballot of the first.
+  t.false(leader.isWriting);
 });
