@@ -1,4 +1,6 @@
 import test from 'ava';
+import { startServer } from '../../src/app/server/embedded.ts';
+import { assert } from '../../src/base/assert.ts';
 import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
 import { StolenIdentity } from '../../src/consensus/register/delivery.ts';
 import { withId } from '../../src/consensus/register/vote.ts';
@@ -33,6 +35,17 @@ test.serial('a node that fails an assertion exits with 76, and the cluster stays
   await Promise.all(cluster.nodes.map((node) => node.ready()));
   const total = Number((await cluster.nodes[1]?.request('GET', '/counter/apples/consistent_value'))?.body);
   t.true(counted <= total && total <= sent, `${total} after ${counted} of ${sent} increments`);
+});
+
+test.serial('an embedded node stops and says why, even if the failure is caught', async (t) => {
+  const logged: unknown[] = [];
+  const server = await startServer({ onLog: (entry) => logged.push(entry) });
+  t.teardown(() => server.stop());
+  t.throws(() => assert(false, 'the sky is blue'));
+  const response = await fetch(`${server.url}/counter/apples`, { method: 'POST', body: '1' });
+  t.is(response.status, 503);
+  t.regex(await response.text(), /stopped because of a bug/);
+  t.regex(JSON.stringify(logged), /"assertion failed".*the sky is blue/);
 });
 
 const NODES = ['a', 'b', 'c'];

@@ -10,6 +10,10 @@ export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure';
 }
 
+/** What to tell an operator about a failed assertion, or any other bug. */
+export const BUG_ADVICE =
+  'This is a bug. Please report this log line and keep a copy of the data, then restart the node.';
+
 const listeners = new Set<(failure: AssertionFailure) => void>();
 
 /**

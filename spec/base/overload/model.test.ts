@@ -50,6 +50,6 @@ for (const [name, [scenario, from, to]] of Object.entries(MUTANTS))
     // The query makes it a module of its own.
     const file = `base/overload/gate.ts?${encodeURIComponent(name)}`;
     patchOnLoad({ name, file, from, to });
-    const mutant = await import(`../../src/${file}`);
+    const mutant = await import(`../../../src/${file}`);
     t.notDeepEqual(violationsOf(scenario, mutant.Gate, 1), []);
   });

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { flushCompileCache, getCompileCacheDir } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
-import { onAssertionFailure } from '../../base/assert.ts';
+import { BUG_ADVICE, onAssertionFailure } from '../../base/assert.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { drainStdio } from '../../base/observe/stdio.ts';
@@ -27,9 +27,6 @@ import type { RunningNode } from '../node/node.ts';
 
 /** A node that isn't listening this long after it has loaded its code logs a warning. */
 const SLOW_START_MS = 10_000;
-
-const BUG_ADVICE =
-  'This is a bug. Please report this log line and keep a copy of the data, then restart the node.';
 
 const FULL_DISK_ADVICE =
   'The data is intact, so keep it. Free at least 128 MB, then restart the node. Check the free space of the other nodes too.';

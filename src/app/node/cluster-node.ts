@@ -1,6 +1,6 @@
 /** This node as a member of its cluster: its store, its links and, once it is configured, its core. */
 
-import { onAssertionFailure } from '../../base/assert.ts';
+import { AssertionFailure, BUG_ADVICE, onAssertionFailure } from '../../base/assert.ts';
 import { ticks } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
@@ -112,7 +112,7 @@ export class ClusterNode {
   /** What each node has announced in its latest hello. */
   readonly #redisAddresses = new Map<NodeId, RedisAddress>();
   readonly #peerLog: Log;
-  /** This stops a node that shares its process with an application. Any other exits first. */
+  /** A node in a process of its own exits first. Embedded nodes can't, so all of them stop as if the process had crashed. */
   readonly #ignoreAssertions = onAssertionFailure((failure) => this.halt(failure));
 
   constructor(options: ClusterNodeOptions) {
@@ -514,7 +514,10 @@ export class ClusterNode {
   #fail(error: Error): void {
     this.#failure = error;
     if (this.#hasSettled) return;
-    this.#options.log('error', 'store failed', { reason: explain(error) });
+    const { log } = this.#options;
+    if (error instanceof AssertionFailure)
+      log('error', 'assertion failed', { reason: error.message, stack: error.stack, advice: BUG_ADVICE });
+    else log('error', 'store failed', { reason: explain(error) });
     void this.links.close();
     this.#options.failed(error);
   }

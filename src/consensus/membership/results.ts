@@ -1,4 +1,5 @@
 /** The requests and results with which an application drives membership changes. */
+import { AssertionFailure } from '../../base/assert.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { NodeId } from '../paxos/ballot.ts';
@@ -114,5 +115,6 @@ export const LIST_CHANGED = new Error('this node has switched to a different mem
 
 export function storeFailed(error: Error): string {
   if (error === LIST_CHANGED) return error.message;
+  if (error instanceof AssertionFailure) return `this node has stopped because of a bug: ${error.message}`;
   return `this node's store has failed: ${explain(error)}`;
 }

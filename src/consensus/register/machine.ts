@@ -67,7 +67,7 @@ export interface StateMachine<T extends Types = Types> extends StateFormat<T['st
   /**
    * Whether `state` behaves like `zero` from `time` on, so that each node may delete its record without another vote. It must
    * be false while the state has a record of a command that `acks` doesn't cover, or an entry stamped above `evictionPoint`. Once
-   * it is true, it must stay true as these arguments rise. It is called only from the state's due time on (see `encodeState`).
+   * it is true, it must stay true as these arguments rise. Nodes find the states to ask about by their due time (see HAS_DUE_TIME).
    */
   isDead(state: T['state'], time: number, acks: Acknowledged, evictionPoint: VoteId | null): boolean;
 

@@ -27,7 +27,10 @@ export interface StateFormat<S extends State = State> {
   skipState(from: ByteReader): number;
 }
 
-/** A natural follows the head: the Unix time in milliseconds from which `isDead` may be true. Otherwise it never is. */
+/**
+ * A natural follows the head: the due time. It is 0, or PURGE_DELAY_MS after the Unix time in milliseconds from which `isDead` may
+ * be true. That offset is part of the stored format. A state without a due time is never purged.
+ */
 export const HAS_DUE_TIME = 1;
 /** The state's entries have a floor. */
 export const HAS_FLOOR = 4;
@@ -178,7 +181,7 @@ export function readValidVote(
   return new EncodedVote(format, ballot, slot, from.characters(end - from.position, 'state'), null);
 }
 
-/** The Unix time in milliseconds from which a record is a candidate for purging, or null if it never is. */
+/** The due time of a record (see HAS_DUE_TIME), or null if it is never purged. */
 export function dueAt(format: StateFormat, { chosen }: Register<Types>): number | null {
   return chosen === null ? 0 : dueTimeOf(encodedState(format, chosen));
 }

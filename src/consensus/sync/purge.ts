@@ -225,8 +225,7 @@ export class Purge {
   #isGoneBy(chosen: Chosen, time: number): boolean {
     const { environment, entries } = this.#engine;
     return (
-      chosen === null ||
-      this.#engine.machine.isDead(chosen.state, time + PURGE_DELAY_MS, environment, entries.evictionPoint)
+      chosen === null || this.#engine.machine.isDead(chosen.state, time, environment, entries.evictionPoint)
     );
   }
 }
