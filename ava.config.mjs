@@ -43,7 +43,7 @@ const EXTENDED = [
   'spec/service/auth/ranks.test.ts',
   'spec/simulation/{changes,failover,far-nodes,lifecycle,pages,partial,placement,policies,simulation,time}.test.ts',
   'spec/tla/*.test.ts',
-  'spec/trace/{changes,corruptions,entries,gaps,policies,scripts,simulated,terms}.test.ts',
+  'spec/trace/{changes,corruptions,entries,failover,gaps,main,policies,scripts,simulated,terms}.test.ts',
 ];
 
 const TIERS = {

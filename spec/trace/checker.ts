@@ -56,6 +56,8 @@ export interface Violation {
 
 export interface Summary {
   readonly events: number;
+  /** The number of nodes that have a trace. */
+  readonly nodes: number;
   readonly counters: number;
   readonly chosen: number;
   /** The number of runs without an `ended` event. */
@@ -77,9 +79,9 @@ export class Checker {
   }
 
   get summary(): Summary {
-    const { crashes } = this.#runs;
+    const { nodes, crashes } = this.#runs;
     const { counters, chosen } = this.#cluster;
-    return { events: this.#events, counters: counters.size, chosen, crashes };
+    return { events: this.#events, nodes, counters: counters.size, chosen, crashes };
   }
 
   /** Wraps one node's trace in completeness checks. Merge the results and pass each event to `step`. */

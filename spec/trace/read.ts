@@ -5,21 +5,14 @@ const CHUNK = 1_048_576;
 const NEWLINE = 10;
 
 /**
- * Streams the lines of a file in bounded memory. The last line of a run may be torn, which is harmless: no
- * other node or client saw the effect of an event that was being written when its node was killed.
+ * Streams the lines of a file in bounded memory. It skips a last line without a newline, which is harmless: no other node or
+ * client saw the effect of an event that was being written when its node was killed. The node's next run removes that line.
  */
 export function* readTrace(file: string): Generator<SourceLine> {
-  let torn: SourceLine | null = null;
-  for (const { text, lineNumber, isComplete } of linesOf(file)) {
-    const placed: SourceLine = { file, lineNumber, text, line: parse(text) };
-    if (torn !== null && placed.line?.event !== 'started') yield torn;
-    torn = placed.line === null ? placed : null;
-    // Only a newline proves that a line is complete, even if it parses.
-    if (torn === null && isComplete) yield placed;
-  }
+  for (const { text, lineNumber } of linesOf(file)) yield { file, lineNumber, text, line: parse(text) };
 }
 
-function* linesOf(file: string): Generator<{ text: string; lineNumber: number; isComplete: boolean }> {
+function* linesOf(file: string): Generator<{ text: string; lineNumber: number }> {
   const descriptor = openSync(file, 'r');
   try {
     let rest: Buffer = Buffer.alloc(0);
@@ -30,12 +23,11 @@ function* linesOf(file: string): Generator<{ text: string; lineNumber: number; i
       let start = 0;
       for (let end = bytes.indexOf(NEWLINE); end >= 0; end = bytes.indexOf(NEWLINE, start)) {
         lineNumber += 1;
-        yield { text: bytes.toString('utf8', start, end), lineNumber, isComplete: true };
+        yield { text: bytes.toString('utf8', start, end), lineNumber };
         start = end + 1;
       }
       rest = bytes.subarray(start);
     }
-    if (rest.length > 0) yield { text: rest.toString('utf8'), lineNumber: lineNumber + 1, isComplete: false };
   } finally {
     closeSync(descriptor);
   }

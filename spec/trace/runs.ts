@@ -28,16 +28,16 @@ export class Runs {
     return this.#crashes;
   }
 
+  get nodes(): number {
+    return this.#runs.size;
+  }
+
   /** Passes the trace through, and flags each line that contradicts the trace's own earlier lines. */
   *follow(trace: Iterable<SourceLine>): Generator<SourceLine> {
     for (const placed of trace) {
       const { line } = placed;
       try {
-        demand(
-          line !== null,
-          'well-formed',
-          () => 'the line is not an event, and not the torn last line of a run',
-        );
+        demand(line !== null, 'well-formed', () => 'the line is not a trace event');
         this.#step(line);
       } catch (error) {
         if (!(error instanceof RuleViolation)) throw error;
@@ -111,7 +111,8 @@ export class Runs {
       demand(
         mayBeCut,
         'a run ends with an ended event',
-        () => `the last event of ${node} is ${incarnation}.${number}: it was killed, or lines are missing`,
+        () =>
+          `the trace of ${node} ends abruptly at event ${incarnation}.${number}. If it was killed, add --killed. Otherwise it is still running, or lines are missing`,
       );
     }
   }

@@ -6,6 +6,7 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
 import { createServer } from 'node:http';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../../client/src/quorate.ts';
@@ -18,6 +19,7 @@ import { slowTest } from '../../extent.ts';
 import { npm } from '../../npm.ts';
 import { GrpcClient } from '../../protocols/grpc/client.ts';
 import { command } from '../../protocols/resp/harness.ts';
+import { examineTraces } from '../../trace/examine.ts';
 
 /** Starts `quorate cluster` and waits for its example commands. */
 async function startCluster(
@@ -137,6 +139,43 @@ test.serial('quorate cluster uses the given ports, and fails if they are in use'
   await t.throwsAsync(second, { code: 1, message: /address already in use/ });
   child.kill('SIGTERM');
   await once(child, 'exit');
+});
+
+for (const source of ['--trace', 'QUORATE_TRACE'])
+  test.serial(`with ${source}, each node writes its own trace, and the traces pass the check`, async (t) => {
+    const traces = join(await temporaryDirectory(t), 'traces');
+    const { child, output } = await (source === '--trace'
+      ? startCluster(t, ['--trace', traces])
+      : startCluster(t, [], { QUORATE_TRACE: traces }));
+    const [, url = ''] = /curl -d 5 (\S+);/.exec(output) ?? [];
+    t.true((await fetch(url, { method: 'POST', body: '5' })).ok);
+    child.kill('SIGTERM');
+    await once(child, 'exit');
+    const names = await readdir(traces);
+    t.deepEqual(names, ['1.ndjson', '2.ndjson', '3.ndjson']);
+    const files = names.map((name) => join(traces, name));
+    t.deepEqual(examineTraces(files, [], false), []);
+  });
+
+test.serial('traces continue with their data, and never with other data', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const [data, traces] = [join(directory, 'data'), join(directory, 'traces')];
+  for (let run = 0; run < 2; run += 1) {
+    const { child } = await startCluster(t, ['--nodes', '1', '--data', data, '--trace', traces]);
+    child.kill('SIGTERM');
+    await once(child, 'exit');
+  }
+  const file = join(traces, '1.ndjson');
+  t.deepEqual(examineTraces([file], [], false), []);
+  for (const [flags, message] of [
+    [['--trace', traces], /1\.ndjson is the trace of an earlier cluster/],
+    [['--data', data, '--trace', join(directory, 'other')], /a trace must begin with its node's first start/],
+    [['--trace', file], /--trace and QUORATE_TRACE must name a directory/],
+  ] as const) {
+    const run = promisify(execFile)(process.execPath, [LAUNCHER, 'cluster', '--nodes', '1', ...flags]);
+    await t.throwsAsync(run, { code: 1, message });
+  }
+  t.deepEqual(await readdir(directory), ['data', 'traces']);
 });
 
 slowTest('traffic within the cluster ignores proxy settings', async (t) => {

@@ -14,12 +14,13 @@ interface ClusterSetup {
   readonly data?: string | undefined;
   readonly policies?: string;
   readonly demo?: true;
+  readonly trace?: string;
 }
 
 type Example = readonly [command: string, comment: string];
 
 export async function introduction(members: readonly ReadyMember[], setup: ClusterSetup): Promise<string> {
-  const { data, policies, demo } = setup;
+  const { data, policies, demo, trace } = setup;
   const [first = '', second = first] = members.map(({ url }) => url);
   const examples: Example[] = demo
     ? demoExamples(first, second)
@@ -48,6 +49,7 @@ export async function introduction(members: readonly ReadyMember[], setup: Clust
     ...(policies === undefined
       ? []
       : [`  The policies are in ${policies}, which is reloaded when it changes.`]),
+    ...(trace === undefined ? [] : [`  The traces are in ${trace}, one file per node.`]),
     `  Dashboard: ${first}/`,
     '',
     'Try:',

@@ -25,12 +25,15 @@ import {
 } from '../node/local-ports.ts';
 import { DEMO_POLICIES, Demo } from './demo.ts';
 import { introduction } from './introduction.ts';
+import { prepareTraces, traceFileOf } from './local-traces.ts';
 import { onStop } from './run.ts';
 
 export interface ClusterOptions extends LocalCluster {
   readonly policies?: string;
   /** It replaces `policies`, and rules out `data`. */
   readonly demo?: true;
+  /** The directory for the nodes' traces. */
+  readonly trace?: string;
 }
 
 interface LocalMember {
@@ -57,9 +60,11 @@ const STARTUP_TIMEOUT_MS = 300_000;
 
 /** Runs until a signal stops it. Resolves with the exit code. */
 export async function runCluster(options: ClusterOptions): Promise<number> {
-  const { data } = options;
+  const { data, trace } = options;
   const problem = portsProblem(options);
   if (problem !== null) throw new Error(problem);
+  const ids = Array.from({ length: options.nodes }, (_, index) => idOf(index));
+  if (trace !== undefined) prepareTraces(trace, ids, data);
   const members: LocalMember[] = [];
   const peers = createPeerClient();
   const stopping = new AbortController();
@@ -123,14 +128,18 @@ async function redisPorts({ nodes, redisPort }: LocalCluster): Promise<number[]>
   return redisPort === undefined ? ports.catch(() => []) : ports;
 }
 
+function idOf(index: number): string {
+  return String(index + 1);
+}
+
 function spawnMember(
   index: number,
   port: number,
   redisPort: number,
   data: string,
-  { policies, grpcPort }: ClusterOptions,
+  { policies, grpcPort, trace }: ClusterOptions,
 ): LocalMember {
-  const id = String(index + 1);
+  const id = idOf(index);
   const grpcAddress = grpcPort === undefined ? null : `${LOOPBACK}:${grpcPort + index}`;
   const address = `${LOOPBACK}:${port}`;
   const [, script = ''] = process.argv;
@@ -140,6 +149,7 @@ function spawnMember(
   const flags = [...addresses, '--data', data, '--log-level', 'warn'];
   if (policies !== undefined) flags.push('--policies', policies);
   if (grpcAddress !== null) flags.push('--grpc', grpcAddress);
+  if (trace !== undefined) flags.push('--trace', traceFileOf(trace, id));
   // Over the IPC channel, the member detects when this process exits and reports when it is listening.
   const child = spawn(command, [...node, 'start', id, ...flags], {
     env: { ...MALLOC_SETTINGS, ...process.env },

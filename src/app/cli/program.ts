@@ -121,6 +121,15 @@ function addClusterCommand(program: Command): void {
     .addOption(policiesOption())
     .addOption(
       new Option(
+        '--trace [directory]',
+        'write one trace file per node to this directory, for the trace checker',
+      )
+        .env('QUORATE_TRACE')
+        .preset('quorate-traces')
+        .argParser(parsePath('directory')),
+    )
+    .addOption(
+      new Option(
         '--demo',
         'start with sample plans, customers and light traffic, all of which are deleted on exit',
       ).conflicts('data'),
