@@ -1,8 +1,10 @@
 /** Diagnoses the cluster: what is wrong, how serious it is, and what to do. It doesn't use the DOM. */
-import { bytes, count, time } from './format.ts';
+import type { Status } from '../src/protocols/http/routes/status.ts';
+import type { FailureCause } from '../src/service/statistics/failures.ts';
+import { bytes, count, plural, time } from './format.ts';
 import type { LinkView, NodeView, View } from './model.ts';
 
-/** With a `warning`, the serving node still has a majority. `critical` means that it can't commit writes. */
+/** `critical` means that the serving node can't commit writes, or a whole kind of them, such as those with limits. */
 export type Severity = 'healthy' | 'warning' | 'critical';
 
 export interface Finding {
@@ -25,8 +27,9 @@ export const THRESHOLDS = {
 const MAX_NAMED_LINKS = 10;
 
 const AVAILABLE = 'A majority is available, and writes are being committed.';
+const PARTLY_AVAILABLE = 'A majority is available, but some writes are failing.';
 
-/** Everything that needs attention, the most serious first. If nothing does, the only finding says so. */
+/** Everything that needs attention, starting with what makes clients' writes fail. If nothing does, the only finding says so. */
 export function diagnose(view: View): readonly [Finding, ...Finding[]] {
   const { nodes } = view;
   const { rejectedBy, reason } = view.cluster.own;
@@ -35,11 +38,19 @@ export function diagnose(view: View): readonly [Finding, ...Finding[]] {
     return [{ severity: 'critical', headline: 'This node was rejected', detail, advice: reason }];
   }
   if (nodes.length === 0) return [warning('This node is not configured yet', '', null)];
+  const noMajority = outage(view);
+  const [causes, unexplained] = [failingWrites(view), otherFailures(view)];
+  const isFailing = causes.length > 0 || unexplained !== null;
+  const service = !view.cluster.own.ready ? sentence(reason) : isFailing ? PARTLY_AVAILABLE : AVAILABLE;
   const [first, ...rest] = [
-    outage(view) ?? unreachable(view),
-    ...rejected(view),
-    ...slowNodes(view),
-    ...brokenLinks(view),
+    noMajority,
+    ...causes,
+    noMajority === null ? unreachable(view, service) : null,
+    ...rejected(view, service),
+    ...slowNodes(view, service),
+    ...brokenLinks(view, service),
+    // The findings above are the likely reason for these failures, and mention them.
+    unexplained,
     ...failingLookups(view),
     ...nodes.flatMap(nodeFindings),
     differentPolicies(view),
@@ -90,14 +101,127 @@ function outage({ cluster: { own }, nodes }: View): Finding | null {
   };
 }
 
-/** What the nodes that are down mean for clients. */
-function availability({ cluster: { own }, nodes }: View): string {
-  const spare = nodes.filter(({ state }) => state !== 'down').length - majorityOf(nodes.length);
-  const margin = spare > 0 ? `The cluster can lose ${spare} more.` : 'One more failure would stop them.';
-  return own.ready ? `${AVAILABLE} ${margin}` : sentence(own.reason);
+/** The nodes that responded with a status for which `applies` holds. */
+function nodesWhere({ nodes }: View, applies: (status: Status) => boolean): NodeView[] {
+  return nodes.filter(({ status }) => status !== null && applies(status));
 }
 
-function unreachable(view: View): Finding | null {
+/** Names one node, and counts several. */
+function nameOrCount(some: readonly NodeView[], { nodes }: View): string {
+  return some.length === 1 ? `node ${some[0]?.number}` : `${some.length} of ${nodes.length} nodes`;
+}
+
+/** A sentence on the writes that have just failed for these causes, or null if none has. */
+function recently(view: View, outcome: string, ...causes: readonly FailureCause[]): string | null {
+  // Nodes of version 2.0 don't report their failures.
+  const writesAt = (status: Status | null) =>
+    causes.reduce((sum, cause) => sum + (status?.recentFailures?.[cause] ?? 0), 0);
+  const affected = nodesWhere(view, (status) => writesAt(status) > 0);
+  const seconds = affected[0]?.status?.recentFailures.seconds;
+  if (seconds === undefined) return null;
+  const writes = affected.reduce((sum, { status }) => sum + writesAt(status), 0);
+  return `In the last ${seconds} seconds, ${plural(writes, 'write')} at ${nameOrCount(affected, view)} ${outcome}.`;
+}
+
+/** The known reasons why writes fail although there is a majority, the most serious first. */
+function failingWrites(view: View): Finding[] {
+  const findings = [restoring, noClusterTime, fullDisks, tooManyKeys, unknownPlans, overload].flatMap(
+    (find) => find(view) ?? [],
+  );
+  return findings.sort((a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical'));
+}
+
+const isRestoring = ({ restore }: Status) => restore?.complete === false;
+
+function restoring({ cluster: { own } }: View): Finding | null {
+  if (!isRestoring(own)) return null;
+  return {
+    severity: 'critical',
+    headline: 'All requests are failing: a restore has not finished',
+    detail: 'The cluster serves no client until the whole backup is in.',
+    advice: 'Wait for `quorate restore`, or run it again if it was interrupted.',
+  };
+}
+
+function noClusterTime(view: View): Finding | null {
+  // A node that isn't ready has no cluster time either, and other findings cover that.
+  const affected = nodesWhere(view, ({ ready, clock }) => ready && !clock.isSynchronized);
+  if (affected.length === 0) return null;
+  const have = affected.length === 1 ? 'has' : 'have';
+  return {
+    severity: affected.some(({ isOwn }) => isOwn) ? 'critical' : 'warning',
+    headline: `Writes with limits are failing: ${nameOrCount(affected, view)} ${have} no cluster time`,
+    detail:
+      'Requests that involve a limit, a policy, a TTL, a hold or an idempotency key fail there until the clocks of a majority agree. ' +
+      'Other increments still work.',
+    advice: 'Synchronize the clocks, or start the nodes that are down.',
+  };
+}
+
+function fullDisks(view: View): Finding | null {
+  const full = nodesWhere(view, ({ disk }) => disk.isFull);
+  if (full.length === 0) return null;
+  const have = full.length === 1 ? 'has' : 'have';
+  return {
+    severity: 'critical',
+    headline: `Writes that need space are failing: ${nameOrCount(full, view)} ${have} a full disk`,
+    detail: 'The whole cluster rejects new counters, idempotency keys and holds.',
+    advice: `Free up space or enlarge the volume on ${listOf(full)}. ${see('A full disk')}`,
+  };
+}
+
+function tooManyKeys(view: View): Finding | null {
+  // The leader's limit decides. But purging can keep it just below that, while most new keys are rejected.
+  const isFull = nodesWhere(view, ({ isLeader, keys }) => isLeader && keys.stored >= keys.max).length > 0;
+  if (!isFull && recently(view, 'failed', 'too-many-keys') === null) return null;
+  return {
+    severity: 'critical',
+    headline: 'Writes with new idempotency keys or holds are failing',
+    detail: 'The cluster stores as many as --max-keys allows. Retries and writes without a key still work.',
+    advice: `Raise --max-keys with a rolling restart. ${see('Too many keys')}`,
+  };
+}
+
+function unknownPlans(view: View): Finding | null {
+  const detail = recently(view, 'failed', 'plan-unknown');
+  if (detail === null) return null;
+  return warning(
+    'Writes are failing for customers whose plan is not in the policy file',
+    detail,
+    'Run `quorate policies check FILE --node NODE` to list them. Then add the plan, or assign another one.',
+  );
+}
+
+function overload(view: View): Finding | null {
+  const detail = recently(view, 'got an overload error', 'overloaded');
+  if (detail === null) return null;
+  const advice = `Find the busiest clients with \`quorate top\`, or add CPU. ${see('Overload')}`;
+  return warning('Writes are failing because of overload', detail, advice);
+}
+
+/** Whatever the reason, the summary must not say that all is well while clients get errors. */
+function otherFailures(view: View): Finding | null {
+  const details = [
+    recently(view, 'failed', 'unavailable'),
+    recently(view, 'timed out waiting for a majority (status 202 or 520)', 'unconfirmed'),
+  ].filter((detail) => detail !== null);
+  if (details.length === 0) return null;
+  return warning(
+    'Some writes are failing',
+    details.join(' '),
+    "If this lasts, check the error that clients get, and the nodes' logs, CPU load and disks.",
+  );
+}
+
+/** What the nodes that are down mean for clients. `service` is a sentence on how their writes fare now. */
+function availability({ cluster: { own }, nodes }: View, service: string): string {
+  const spare = nodes.filter(({ state }) => state !== 'down').length - majorityOf(nodes.length);
+  const margin =
+    spare > 0 ? `The cluster can lose ${spare} more.` : 'One more failure would stop all writes.';
+  return own.ready ? `${service} ${margin}` : service;
+}
+
+function unreachable(view: View, service: string): Finding | null {
   const { nodes } = view;
   const down = nodes.filter(({ state, rejection }) => state === 'down' && rejection === null);
   if (down.length === 0) return null;
@@ -118,16 +242,16 @@ function unreachable(view: View): Finding | null {
     down.length === 1
       ? `Node ${down[0]?.number} is unreachable`
       : `${down.length} of ${nodes.length} nodes are unreachable`,
-    availability(view),
+    availability(view, service),
     advice.join(' '),
   );
 }
 
-function rejected(view: View): Finding[] {
+function rejected(view: View, service: string): Finding[] {
   return view.nodes
     .filter(({ rejection }) => rejection !== null)
     .map(({ number, rejection }) =>
-      warning(`Node ${number} is running, but rejected`, availability(view), rejection),
+      warning(`Node ${number} is running, but rejected`, availability(view, service), rejection),
     );
 }
 
@@ -147,19 +271,19 @@ function awaited({ cluster: { own } }: View): Finding[] {
     });
 }
 
-function slowNodes({ cluster: { own }, nodes }: View): Finding[] {
+function slowNodes({ nodes }: View, service: string): Finding[] {
   return nodes
     .filter(({ state }) => state === 'slow')
     .map(({ number, address }) =>
       warning(
         `Node ${number} is slow`,
-        own.ready ? 'Requests to the other nodes do not wait for it.' : sentence(own.reason),
+        service === AVAILABLE ? 'Requests to the other nodes do not wait for it.' : service,
         `Check the CPU load, the disk and the network of ${address}. ${see('A partial network failure')}`,
       ),
     );
 }
 
-function brokenLinks({ cluster: { own }, nodes, links }: View): Finding[] {
+function brokenLinks({ nodes, links }: View, service: string): Finding[] {
   const isDown = (number: number) => nodes[number - 1]?.state === 'down';
   const nameOf = ({ from, to, via }: LinkView) =>
     `${nodes[from - 1]?.address} and ${nodes[to - 1]?.address}${via === null ? '' : ` (relayed through ${via})`}`;
@@ -175,7 +299,7 @@ function brokenLinks({ cluster: { own }, nodes, links }: View): Finding[] {
     if (broken.length > names.length) names.push(`and ${broken.length - names.length} more`);
     return warning(
       broken.length === 1 ? `Nodes ${link.from} and ${link.to} ${one}` : `${broken.length} links are ${many}`,
-      own.ready ? AVAILABLE : sentence(own.reason),
+      service,
       `The nodes are running, so check the network and the firewalls between ${names.join('; ')}.`,
     );
   });
@@ -219,28 +343,21 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
     return [warning(`${name} does not report its status`, detail, 'Check its log, CPU load and token file.')];
   }
   const { ready, reason, disk, clock, keys, commitLag, nodes } = status;
-  // A node without a majority is already covered by the findings about nodes and links.
+  // Other findings cover a node that has no majority or awaits a restore.
   const hasMajority =
     nodes.filter((one) => one.reachableSince !== undefined).length >= majorityOf(nodes.length);
   const findings: readonly (readonly [boolean, ...Parameters<typeof warning>])[] = [
-    [!ready && hasMajority, `${name} is not ready`, sentence(reason), 'If this lasts, check its log.'],
     [
-      disk.isFull,
-      `The disk of node ${number} is full`,
-      'The cluster rejects new counters, idempotency keys and holds.',
-      `Free up space or enlarge the volume. ${see('A full disk')}`,
+      !ready && hasMajority && !isRestoring(status),
+      `${name} is not ready`,
+      sentence(reason),
+      'If this lasts, check its log.',
     ],
     [
       !disk.isFull && disk.free !== null && disk.free < THRESHOLDS.QuorateDiskAlmostFull,
       `${name} has ${bytes(disk.free)} of disk space left`,
       'The cluster rejects new counters when a disk is full.',
       `Free up space or enlarge the volume. ${see('A full disk')}`,
-    ],
-    [
-      ready && !clock.isSynchronized,
-      `${name} has no cluster time`,
-      'Operations on windows and TTLs fail there.',
-      'Synchronize the clocks, or start the nodes that are down.',
     ],
     [
       Math.abs(clock.wallOffset) > 1_000 * THRESHOLDS.QuorateClockOffset,

@@ -1,6 +1,7 @@
 import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { quorate } from '../app/cli/quorate.ts';
 import { mountDisk, resizeDisk } from '../consensus/store/disk.ts';
 import { firstLine, start } from '../consensus/store/programs/child.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
@@ -67,6 +68,8 @@ test('all nodes reject new counters while one is down to its reserve, and accept
     t.is((await node.request('POST', '/counter/before', '1')).status, 200);
   }
   t.regex((await victim.request('GET', '/metrics')).body, /^quorate_disk_full 1$/m);
+  const { output } = await quorate('status', '--node', small.other.node);
+  t.regex(output, /^Writes that need space are failing: node \d has a full disk/);
   await resizeDisk(disk, '24m');
   for (const node of cluster.nodes) await createUntil(node, 200);
   t.regex(victim.log, /"disk is full".*"disk has space again"/s);

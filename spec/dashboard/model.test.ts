@@ -5,6 +5,7 @@ import { mergeHistories } from '../../dashboard/history.ts';
 import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
 import { LOW_DISK_SPACE_BYTES } from '../../src/app/node/health.ts';
 import { statusOf } from '../../src/protocols/http/routes/status.ts';
+import type { FailureCause } from '../../src/service/statistics/failures.ts';
 import { Metrics } from '../../src/service/statistics/metrics.ts';
 import { TestService } from '../app/node/test-service.ts';
 
@@ -130,7 +131,7 @@ test('a fault is a warning while the serving node has a majority, and critical w
   t.like(viewOf([], [3], [2]), { severity: 'warning' });
   const oneDown = viewOf([3], [3], null);
   t.is(oneDown.severity, 'warning');
-  t.regex(oneDown.detail, /One more failure would stop them/);
+  t.regex(oneDown.detail, /One more failure would stop all writes/);
   const outage = viewOf([2, 3], null, null);
   t.is(outage.severity, 'critical');
   t.regex(`${outage.advice}`, /^Restart or reconnect at least 1 of 10.0.0.2 and 10.0.0.3/);
@@ -142,14 +143,13 @@ test("a peer's disk, clock, keys, lag, files, claims and readiness each cause a 
     const view = new Model().update({ own: status(1, []), others }, 0);
     return diagnose(view).map(({ severity, headline }) => `${severity}: ${headline}`);
   };
-  const full = new Metrics();
-  full.disk = { used: 1, free: 12e6 };
-  full.space = { available: 12e6, reserve: 16e6, isFull: true };
   for (const [changes, headline] of [
     [{ disk: { used: 1, free: 12e6, isFull: false } }, 'Node 2 has 12 MB of disk space left'],
-    [{ disk: status(2, [], full).disk }, 'The disk of node 2 is full'],
     [{ clock: { isSynchronized: true, wallOffset: -3_000 } }, 'The clock of node 2 is 3.0 s behind'],
-    [{ clock: { isSynchronized: false, wallOffset: 0 } }, 'Node 2 has no cluster time'],
+    [
+      { clock: { isSynchronized: false, wallOffset: 0 } },
+      'Writes with limits are failing: node 2 has no cluster time',
+    ],
     [{ keys: { stored: 46, max: 100, purged: 0 } }, 'Node 2 stores 46 of at most 100 keys'],
     [{ policies: '0123456789abcdef' }, 'The nodes have different policies'],
     [{ policiesRejected: true }, 'Node 2 rejected its policy file'],
@@ -164,6 +164,56 @@ test("a peer's disk, clock, keys, lag, files, claims and readiness each cause a 
     'healthy: All 3 nodes are connected',
   ]);
   t.is(THRESHOLDS.QuorateDiskAlmostFull, LOW_DISK_SPACE_BYTES);
+});
+
+/** The findings at node 1, where `own` and `peer` change the status of nodes 1 and 2. With `lost`, node 3 is down. */
+function findingsWith(own: object, peer: object, lost: readonly NodeNumber[] = []) {
+  const others = {
+    [ADDRESSES[1]]: { ...status(2, lost), ...peer },
+    [ADDRESSES[2]]: lost.length > 0 ? null : status(3, []),
+  };
+  return diagnose(new Model().update({ own: { ...status(1, lost), ...own }, others }, 0));
+}
+
+function afterFailure(cause: FailureCause) {
+  const metrics = new Metrics();
+  metrics.redis.recentFailures.add(cause, 3);
+  return { recentFailures: status(1, [], metrics).recentFailures };
+}
+
+test('what makes writes fail comes first, and nothing then says that they are being committed', (t) => {
+  const full = new Metrics();
+  full.disk = { used: 1, free: 12e6 };
+  full.space = { available: 12e6, reserve: 16e6, isFull: true };
+  const noTime = { clock: { isSynchronized: false, wallOffset: 0 } };
+  for (const [own, peer, expected] of [
+    [noTime, noTime, /^critical: Writes with limits .* 2 of 3 nodes have no cluster time/],
+    [{}, noTime, /^warning: Writes with limits .* node 2 has no cluster time/],
+    [{}, { disk: status(2, [], full).disk }, /^critical: Writes that need space .* node 2 has a full disk/],
+    [{}, { isLeader: true, keys: { stored: 9, max: 9 } }, /^critical: Writes with new idempotency keys/],
+    [afterFailure('too-many-keys'), noTime, /^critical: Writes with new idempotency keys/],
+    [{ ready: false, restore: { complete: false } }, {}, /^critical: All requests .* restore/],
+    [{}, afterFailure('plan-unknown'), /^warning: .* whose plan .* 10 seconds, 3 writes at node 2 failed/],
+    [
+      afterFailure('overloaded'),
+      afterFailure('overloaded'),
+      /^warning: .* overload.* 6 writes at 2 of 3 nodes/,
+    ],
+    [afterFailure('unavailable'), {}, /^warning: .*[Ss]ome writes are failing/],
+    [{}, afterFailure('unconfirmed'), /^warning: .*[Ss]ome writes are failing/],
+  ] as const)
+    for (const lost of [[], [3]] as const) {
+      const findings = findingsWith(own, peer, lost);
+      const [{ severity, headline, detail }] = findings;
+      t.regex(`${severity}: ${headline}. ${detail}`, expected);
+      t.notRegex(JSON.stringify(findings), /being committed/);
+    }
+});
+
+test('a node of version 2.0, which reports no recent failures, counts as healthy', (t) => {
+  const old = { recentFailures: undefined };
+  t.is(findingsWith(old, old)[0].severity, 'healthy');
+  t.regex(findingsWith(old, afterFailure('unavailable'))[0].detail, /10 seconds, 3 writes at node 2/);
 });
 
 test('in an outage, pending increments are not counted as throughput and have no latency', (t) => {

@@ -1,7 +1,8 @@
 import test from 'ava';
 import { GET } from '../../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../../src/counter/ops/get-hold.ts';
-import { metered, ProtocolMetrics } from '../../../src/service/statistics/metrics.ts';
+import { byCause } from '../../../src/service/statistics/failures.ts';
+import { Metrics, metered, ProtocolMetrics } from '../../../src/service/statistics/metrics.ts';
 import { add } from '../../counter/operations.ts';
 import { ApiCluster, all, COMMIT, EXTEND, onHold, part, place, VOID } from '../api/cluster.ts';
 
@@ -48,4 +49,28 @@ test('a read in a transaction counts as a read, and does not make its counter ho
   t.deepEqual(metrics.reads.linearizable, { answered: 3, failed: 0 });
   const hottest = JSON.stringify(metrics.activity.top(5, () => true).hottest);
   t.deepEqual([hottest.includes('mixed'), hottest.includes('only read')], [true, false]);
+});
+
+test("recent failures leave out rejections and the client's mistakes, and are forgotten after ten seconds", (t) => {
+  const [api, metrics] = [new ApiCluster(), new Metrics()];
+  const execute = metered(api.executeAt('c'), metrics.http);
+  const counts = () => byCause((cause) => metrics.http.recentFailures.count(cause));
+  const none = byCause(() => 0);
+  const write = (key: string, amount: bigint) =>
+    api.run(all(key, part('x', amount), part('y', 1n, { max: 1n })), execute);
+  write('fits', 1n);
+  write('is rejected', 1n);
+  write('fits', 2n);
+  metrics.http.countShed(true);
+  t.deepEqual(counts(), none);
+
+  metrics.http.countShed(false);
+  api.cluster.isLost = (from) => from === 'c';
+  write('times out', 1n);
+  api.cluster.isolate('c');
+  write('has no majority', 1n);
+  for (const seconds of [2, 4, 6, 8]) metrics.sample(1_000 * seconds);
+  t.deepEqual(counts(), { ...none, overloaded: 1, unconfirmed: 1, unavailable: 1 });
+  metrics.sample(10_000);
+  t.deepEqual(counts(), none);
 });

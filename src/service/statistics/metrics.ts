@@ -13,6 +13,7 @@ import type { AppliedReply, Decided, Execute, Request, Result } from '../api/exe
 import { type Outcome, outcomeOf, outcomeOfReply } from '../api/outcome.ts';
 import { COUNTER_OVERLOADED, lacksKey } from '../api/reasons.ts';
 import { Activity } from './activity.ts';
+import { causeOfFailure, type FailureCause, RecentFailures } from './failures.ts';
 import { ActivityHistory } from './history.ts';
 import { type OnThreshold, PolicyMetrics } from './policy-metrics.ts';
 import { Rejections } from './rejections.ts';
@@ -47,6 +48,7 @@ export class ProtocolMetrics {
   /** The writes that a majority decided, and the sum of their latencies. */
   decided = 0;
   decidedSeconds = 0;
+  readonly recentFailures = new RecentFailures();
   /** The same writes as in `changes`, by counter. The protocols share it. */
   readonly activity: Activity;
   readonly policies: PolicyMetrics;
@@ -59,14 +61,17 @@ export class ProtocolMetrics {
   }
 
   /** Counts a request that the node has failed at once, instead of executing it. */
-  countFailure(isRead: boolean): void {
+  countFailure(isRead: boolean, cause: FailureCause = 'unavailable'): void {
     if (isRead) this.reads.linearizable.failed += 1;
-    else this.changes['not-counted'] += 1;
+    else {
+      this.changes['not-counted'] += 1;
+      this.recentFailures.add(cause, 1);
+    }
   }
 
   countShed(isRead: boolean): void {
     this.shed += 1;
-    this.countFailure(isRead);
+    this.countFailure(isRead, 'overloaded');
   }
 }
 
@@ -120,8 +125,9 @@ export class Metrics {
   /** The files that the node reloads, by their label. Those that it doesn't use are null or false. */
   files: Readonly<Record<string, { readonly isRejected: boolean } | null | false>> = {};
 
-  /** Ends an interval of `history` at `time`, which is Unix time in milliseconds. */
+  /** Ends an interval of `history` and of the recent failures at `time`, which is Unix time in milliseconds. */
   sample(time: number): void {
+    for (const served of [this.http, this.redis, this.grpc]) served.recentFailures.rotate();
     const sum = (of: (served: ProtocolMetrics) => number) => of(this.http) + of(this.redis) + of(this.grpc);
     this.history.add(time, {
       counted: sum(({ changes }) => changes.counted),
@@ -246,6 +252,8 @@ function isSkipped(request: Request, result: Result): boolean {
 function countWrites(metrics: ProtocolMetrics, request: Request, result: Result, count: number): void {
   const { changes } = metrics;
   const outcome = outcomeOf(result);
+  const cause = outcome === 'counted' ? null : causeOfFailure(result);
+  if (cause !== null) metrics.recentFailures.add(cause, count);
   if (result.type !== 'applied' || request.type === 'sum') changes[outcome] += count;
   else if (request.type === 'operations') {
     const { operations, merged = 1 } = request;

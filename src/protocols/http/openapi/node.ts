@@ -4,6 +4,7 @@ import { ERRORS, problemType } from '../../../base/error-codes.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_CONFIG_BODY, MAX_NODES, MAX_PENDING_SCAN } from '../../../base/limits.ts';
 import { BUILD } from '../../../base/observe/build.ts';
 import { BOUNDS } from '../../../base/observe/prometheus.ts';
+import { byCause, FAILURE_CAUSES, RECENT_FAILURES_MS } from '../../../service/statistics/failures.ts';
 import {
   CONFIG as CONFIG_FIELDS,
   errorResponse,
@@ -211,6 +212,7 @@ const STATUS = {
   waiting: 1,
   decided: { count: 7, seconds: 0.014 },
   increments: { counted: 7, recorded: 0, refused: 0, 'not-counted': 0, unknown: 0 },
+  recentFailures: { seconds: RECENT_FAILURES_MS / 1_000, ...byCause(() => 0) },
   reads: { local: 3, linearizable: 1, failed: 0 },
   times: {
     bounds: BOUNDS,
@@ -346,6 +348,15 @@ const status = {
         },
         {
           ...RESTORE,
+          recentFailures: {
+            ...object({
+              seconds: COUNT,
+              ...Object.fromEntries(FAILURE_CAUSES.map((cause) => [cause, COUNT])),
+            }),
+            description:
+              'The writes that this node could not commit in the last `seconds`, by cause. `unconfirmed` ones got a 202 or a 520, ' +
+              'and `unavailable` ones a 503 for a cause that is not listed. Nodes of version 2.0 omit this field.',
+          },
           rejectedBy: { ...TEXT, description: 'The member that has rejected this node.' },
           claimedBy: { ...TEXT, description: 'A node of another cluster that lists this node as a member.' },
         },

@@ -7,6 +7,7 @@ import type { Readiness } from '../../../consensus/membership/results.ts';
 import { releaseOf } from '../../../consensus/register/version.ts';
 import type { Policy } from '../../../counter/limits/policy.ts';
 import type { NodeService } from '../../../service/api/service.ts';
+import { byCause, RECENT_FAILURES_MS } from '../../../service/statistics/failures.ts';
 import type { Metrics, ProtocolMetrics } from '../../../service/statistics/metrics.ts';
 import { nodeDocs } from '../openapi/node.ts';
 import { fileResponse, type HttpResponse, problem } from '../response.ts';
@@ -92,6 +93,10 @@ export function statusOf(
       refused: sum(({ changes }) => changes.refused),
       'not-counted': sum(({ changes }) => changes['not-counted']),
       unknown: sum(({ changes }) => changes.unknown),
+    },
+    recentFailures: {
+      seconds: RECENT_FAILURES_MS / 1_000,
+      ...byCause((cause) => sum(({ recentFailures }) => recentFailures.count(cause))),
     },
     decisions: service.policies?.all.map((policy) => decisionsOf(policy, policies)) ?? [],
     reads: {
