@@ -11,7 +11,7 @@ import { caughtUp, localSum, QuorateClient, type RunningQuorate } from '../load/
 import { type Address, RespClient } from '../peers/resp.ts';
 import type { LineOf } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
-import { trendOf } from '../soak/trend.ts';
+import { growthOf } from '../soak/growth.ts';
 import { type Bench, type Settings, SHORT_RETENTION, Violated, withQuorate } from './bench.ts';
 import { eventsOf } from './soak.ts';
 
@@ -19,6 +19,8 @@ const TTL_MS = 1_000;
 /** The number of intervals that are reported, and their minimum length in seconds. */
 const PARTS = 120;
 const PART_SECONDS = 1;
+/** A shorter run gets no verdict on growth. */
+const MIN_JUDGED_SECONDS = 45;
 /** Counters that must outlive the purging, and counters that are deleted after every node has stored them. */
 const [KEPT, DELETED] = [20, 1_000];
 /** The target: every node has fewer than this many records and keys within this many seconds after the load. */
@@ -159,23 +161,24 @@ async function load(
   }
   creators.close();
   report.measurement(name, merge(all), { clients: CLIENTS });
-  const trends = trendsOf(parts, up);
+  const levels = levelsOf(parts, up);
   const [problems, logged] = [[...creators.errors], eventsOf(up)];
-  report.flatness({ seconds: now(), faults: outage ? 1 : 0, trends, problems, logged });
+  report.flatness({ seconds: now(), faults: outage ? 1 : 0, levels, problems, logged });
   report.atMost(0, 'kinds of errors that clients got', problems.length);
   const purged = parts.at(-1)?.nodes.flatMap((node) => node.purged ?? []) ?? [];
   if (purged.length > 0)
     report.atLeast(1, 'records purged during the load, on the slowest node', Math.min(...purged));
   // Purging waits ten minutes for a node that is down, and the store grows until then.
-  if (trends.length > 0 && !outage)
-    report.atMost(0, 'memory and disk trends that keep growing', trends.filter(({ grows }) => grows).length);
+  if (levels.length > 0 && !outage)
+    report.atMost(0, 'memory and disk levels that keep growing', levels.filter(({ grows }) => grows).length);
 }
 
-function trendsOf(parts: readonly Part[], nodes: readonly NodeProcess[]): LineOf<'flatness'>['trends'] {
+function levelsOf(parts: readonly Part[], nodes: readonly NodeProcess[]): LineOf<'flatness'>['levels'] {
   return nodes.flatMap(({ id }, index) =>
     (['memory', 'disk'] as const).flatMap((what) => {
-      const trend = trendOf(parts.map((part) => [part.at, part.nodes[index]?.[what] ?? 0]));
-      return trend === null ? [] : [{ name: `${what} of node ${id}`, unit: 'MB', ...trend }];
+      const points = parts.map((part) => [part.at, part.nodes[index]?.[what] ?? 0] as const);
+      const growth = growthOf(points, MIN_JUDGED_SECONDS);
+      return growth === null ? [] : [{ name: `${what} of node ${id}`, unit: 'MB', ...growth }];
     }),
   );
 }

@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/base/observe/explain.ts';
+import { HEAP_SAMPLES, heapOf, withHeapProbe } from '../load/heap.ts';
 import { metricsAt } from '../load/metrics.ts';
 import { anonymousOf, descriptorsOf, diskOf } from '../load/process-stats.ts';
 import type { LineOf, Sampled } from '../report/line.ts';
@@ -8,10 +9,10 @@ import type { Report } from '../report/report.ts';
 import { interruptible } from '../resources.ts';
 import { Certificates } from '../soak/certificates.ts';
 import { faults, type Stage } from '../soak/faults.ts';
+import { growthOf, SETTLED } from '../soak/growth.ts';
 import { Plans } from '../soak/plans.ts';
 import { PolicyFile } from '../soak/policy-file.ts';
 import { Traffic } from '../soak/traffic.ts';
-import { SETTLED, trendOf } from '../soak/trend.ts';
 import { Workload } from '../soak/workload.ts';
 import { type Bench, type Settings, SHORT_RETENTION, Violated, withQuorate } from './bench.ts';
 
@@ -22,6 +23,8 @@ const PART_SECONDS = 5;
 const CALM_SECONDS = 60;
 /** A key is purged within this many seconds: two minutes of retention, a minute of grace, and some slack. */
 const PURGE_SECONDS = 300;
+/** A shorter run gets no verdict on growth, because the nodes' caches are still filling after its first third. */
+const MIN_JUDGED_SECONDS = 210;
 const COUNTERS = 10_000;
 const FEW_COUNTERS = 100;
 /** What a row takes on disk, according to docs/scaling.md. */
@@ -41,9 +44,11 @@ export const soak: Bench = {
       PolicyFile.with({}, (file) => {
         const plans = new Plans(file, settings.seconds, settings.seed);
         const extraFlags = [...certificates.flags, ...file.flags, ...SHORT_RETENTION];
-        return withQuorate({ nodes: settings.nodes, extraFlags }, ({ cluster }) =>
-          interruptible((interrupted) =>
-            runSoak({ cluster, certificates, plans }, settings, report, interrupted),
+        return withHeapProbe(() =>
+          withQuorate({ nodes: settings.nodes, extraFlags }, ({ cluster }) =>
+            interruptible((interrupted) =>
+              runSoak({ cluster, certificates, plans }, settings, report, interrupted),
+            ),
           ),
         );
       }),
@@ -82,11 +87,14 @@ async function runSoak(
       const { operations, durations } = traffic.take();
       const at = now();
       const perSecond = operations / (at - began);
+      const isHeapDue = heapSampleAt(at, seconds) > heapSampleAt(began, seconds);
       began = at;
       const { latency } = durations;
       if (latency === null) continue;
       const samples = await Promise.all(
-        cluster.nodes.map((node) => sampleOf(node, cluster.home(node), plans)),
+        cluster.nodes.map((node, index) =>
+          sampleOf(node, cluster.home(node), plans, isHeapDue && index === 0),
+        ),
       );
       const nodes = samples.filter((sample) => sample !== null);
       report.part({ at, perSecond, latency, nodes, faults: injected.slice(reported) });
@@ -108,11 +116,11 @@ async function runSoak(
     problems.push(explain(error));
   }
   const parts = report.lines.filter((line) => line.type === 'part');
-  const trends = trendsOf(parts, cluster.nodes[0]?.id ?? '');
+  const levels = levelsOf(parts, cluster.nodes[0]?.id ?? '');
   const logged = eventsOf(cluster.nodes);
-  report.flatness({ seconds: watched, faults: injected.length, trends, problems, logged });
+  report.flatness({ seconds: watched, faults: injected.length, levels, problems, logged });
   if (problems.length === 0) reportTotals(workload, plans, report);
-  const growing = trends.filter(({ grows }) => grows).map(({ name }) => `${name} grows`);
+  const growing = levels.filter(({ grows }) => grows).map(({ name }) => `${name} grows`);
   if (growing.length + problems.length > 0) throw new Violated([...problems, ...growing].join('; '));
 }
 
@@ -199,12 +207,20 @@ async function revive(nodes: readonly NodeProcess[]): Promise<void> {
   for (const node of nodes) await node.ready();
 }
 
+/** Numbers the equal stretches of a run. The heap is measured once in each. */
+function heapSampleAt(at: number, seconds: number): number {
+  return Math.floor((HEAP_SAMPLES * at) / seconds);
+}
+
 /** Returns null while the node is down or its data directory is missing. */
 async function sampleOf(
   node: NodeProcess,
   home: string,
   plans: Plans,
+  withHeap: boolean,
 ): Promise<Part['nodes'][number] | null> {
+  // A failure must end the run, or it would pass without a check for leaks.
+  const heap = withHeap ? { heap: (await heapOf(node)) / MB } : {};
   try {
     const descriptors = descriptorsOf(node.pid);
     // A node that is catching up lacks some of the lasting rows.
@@ -212,14 +228,14 @@ async function sampleOf(
       anonymousOf(node.pid) / MB,
       Math.max(0, diskOf(home) - plans.rows * ROW_BYTES) / MB,
     ];
-    return { name: node.id, memory, disk, descriptors, ...(await storedAt(node, plans)) };
+    return { name: node.id, memory, ...heap, disk, descriptors, ...(await storedAt(node, plans)) };
   } catch {
     return null;
   }
 }
 
-/** The trends of the node that is never restarted, and of client latency. */
-function trendsOf(parts: readonly Part[], survivor: string): LineOf<'flatness'>['trends'] {
+/** Whether the resources of the node that is never restarted have grown, or the clients' latency. */
+function levelsOf(parts: readonly Part[], survivor: string): LineOf<'flatness'>['levels'] {
   const series = (of: (part: Part) => number | undefined) =>
     parts.flatMap((part) => {
       const value = of(part);
@@ -230,7 +246,7 @@ function trendsOf(parts: readonly Part[], survivor: string): LineOf<'flatness'>[
   // Records and keys pile up until the first ones are purged, which must happen in the part of the run that is ignored.
   const stored = (parts.at(-1)?.at ?? 0) * SETTLED < PURGE_SECONDS ? [] : (['records', 'keys'] as const);
   const watched = [
-    { name: 'memory', unit: 'MB', points: ofSurvivor('memory') },
+    { name: 'heap', unit: 'MB', points: ofSurvivor('heap') },
     { name: 'disk', unit: 'MB', points: ofSurvivor('disk') },
     { name: 'descriptors', unit: '', points: ofSurvivor('descriptors') },
     ...stored.map((name) => ({ name, unit: '', points: ofSurvivor(name) })),
@@ -238,8 +254,8 @@ function trendsOf(parts: readonly Part[], survivor: string): LineOf<'flatness'>[
     { name: 'latency, p99', unit: 'ms', points: series(({ latency }) => latency.p99) },
   ];
   return watched.flatMap(({ name, unit, points }) => {
-    const trend = trendOf(points);
-    return trend === null ? [] : [{ name, unit, ...trend }];
+    const growth = growthOf(points, MIN_JUDGED_SECONDS);
+    return growth === null ? [] : [{ name, unit, ...growth }];
   });
 }
 

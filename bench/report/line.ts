@@ -96,11 +96,13 @@ export const line = z.discriminatedUnion('type', [
     at: z.number(),
     perSecond: z.number(),
     latency,
-    /** Memory and disk are in megabytes. */
+    /** Memory, heap and disk are in megabytes. */
     nodes: z.array(
       z.object({
         name: z.string(),
         memory: z.number(),
+        /** See `heapOf`. `soak` measures it now and then, on the node that is never restarted. */
+        heap: z.number().optional(),
         disk: z.number(),
         descriptors: z.number(),
         /** The records and keys on disk. `churn` adds the records purged so far, and the commit point's lag in seconds. */
@@ -128,13 +130,13 @@ export const line = z.discriminatedUnion('type', [
     command: z.string(),
     seconds: z.number(),
     faults: z.number(),
-    /** Empty if the run was too short to show a trend. */
-    trends: z.array(
+    /** Empty if the run was too short to show growth. */
+    levels: z.array(
       z.object({
         name: z.string(),
         unit: z.string(),
-        level: z.number(),
-        perDay: z.tuple([z.number(), z.number()]).readonly(),
+        before: z.number(),
+        after: z.number(),
         grows: z.boolean(),
       }),
     ),

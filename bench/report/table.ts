@@ -1,5 +1,4 @@
 /** Formats results for the terminal and as Markdown. */
-import { SETTLED } from '../soak/trend.ts';
 import type { Line, LineOf, Sampled } from './line.ts';
 import { formatMachine } from './machine.ts';
 
@@ -111,6 +110,7 @@ function partText({ at, perSecond, latency, nodes, faults }: LineOf<'part'>): st
   return [
     `${number(at)} s: ${number(perSecond)}/s, p50 ${number(latency.p50)} ms, p99 ${number(latency.p99)} ms`,
     ...of('memory', ' MB'),
+    ...of('heap', ' MB'),
     ...of('disk', ' MB'),
     ...of('descriptors'),
     ...of('records'),
@@ -126,19 +126,15 @@ function timelineText({ name, points }: LineOf<'timeline'>): string {
   return `${name}: worst p99s: ${worst.map(([at, ms]) => `${number(ms)} ms at ${at} s`).join(', ')}`;
 }
 
-function flatnessTexts({ seconds, faults, trends, problems, logged }: LineOf<'flatness'>): string[] {
-  const growing = trends.filter(({ grows }) => grows).map(({ name }) => name);
-  const unknown = problems.length > 0 ? 'failed' : 'too short to show a trend';
-  const grows = trends.length === 0 || problems.length > 0 ? unknown : 'flat';
+function flatnessTexts({ seconds, faults, levels, problems, logged }: LineOf<'flatness'>): string[] {
+  const growing = levels.filter(({ grows }) => grows).map(({ name }) => name);
+  const unknown = problems.length > 0 ? 'failed' : 'too short to show growth';
+  const grows = levels.length === 0 || problems.length > 0 ? unknown : 'flat';
   const events = Object.entries(logged).map(([event, count]) => `${event} ${count}`);
   const verdict = growing.length === 0 ? grows : `not flat: ${growing.join(', ')}`;
-  const days = (seconds * (1 - SETTLED)) / 86_400;
-  const changes = trends.map(({ name, unit, level, perDay: [low, high], grows }) => {
-    const between = (share: number) => `${number(low * share)} to ${number(high * share)} ${unit}`.trimEnd();
-    const watched = `${number(days * 1_440)} minutes`;
-    const change = grows ? `grows by ${between(1)} per day` : `flat: ${between(days)} in ${watched}`;
-    return `${`${name} ${number(level)} ${unit}`.trimEnd()}, ${change}`;
-  });
+  const changes = levels.map(({ name, unit, before, after, grows }) =>
+    `${name}: ${grows ? 'grows' : 'flat'}, from ${number(before)} to ${number(after)} ${unit}`.trimEnd(),
+  );
   return [
     `${verdict}, after ${number(seconds / 60)} minutes and ${faults} faults`,
     ...changes,

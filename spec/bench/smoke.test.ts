@@ -91,7 +91,7 @@ measuring('an interrupted soak prints a verdict for the time it ran', async (t) 
   while (!/ s: \d+\/s, /.test(said())) await once(child.stdout, 'data');
   child.kill('SIGINT');
   t.is(await ended, 0, said());
-  t.regex(said(), /too short to show a trend, after .* minutes and 0 faults/);
+  t.regex(said(), /too short to show growth, after .* minutes and 0 faults/);
   t.regex(said(), /sums verified: \d+ acknowledged in 100 counters/);
   for (const kind of ['idempotency keys', 'holds', 'all-or-nothing requests', 'customers with a plan'])
     t.true(said().includes(` acknowledged in 20 counters: ${kind}`), kind);

@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -192,6 +192,20 @@ export class NodeProcess {
 
   signal(signal: 'SIGSTOP' | 'SIGCONT' | 'SIGUSR1' | 'SIGKILL'): void {
     this.#child?.kill(signal);
+  }
+
+  /** Sends a message to a module that was preloaded into the node, and returns `field` of the first reply that has it. */
+  async ask<T>(message: string, field: string): Promise<T> {
+    const child = this.#child;
+    if (child?.connected) {
+      const replies = on(child, 'message', {
+        close: ['disconnect'],
+        signal: AbortSignal.timeout(TIMEOUT_MS),
+      });
+      child.send(message);
+      for await (const [reply] of replies) if (field in reply) return reply[field];
+    }
+    throw new Error(`node ${this.id} is not running`);
   }
 
   /** Sends `signal` and waits for the exit. Returns the exit code, or null if the signal killed the process. */

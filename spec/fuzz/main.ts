@@ -6,6 +6,7 @@ import { randomInt } from 'node:crypto';
 import { loadavg } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Command } from 'commander';
+import { HEAP_SAMPLES, withHeapProbe } from '../../bench/load/heap.ts';
 import { withTokens } from '../../bench/load/tokens.ts';
 import { stopAll } from '../../bench/resources.ts';
 import { Certificates } from '../../bench/soak/certificates.ts';
@@ -16,7 +17,7 @@ import { type Call, callOf, send } from './calls.ts';
 import { POLICIES, ROUTE_NAMES } from './requests.ts';
 import { type Finding, Site } from './site.ts';
 
-const SAMPLES = 120;
+const DESCRIPTOR_SAMPLES = 120;
 /** The pause between the client's increments, and between bursts of fuzzed connections. */
 const PAUSE_MS = 20;
 
@@ -61,19 +62,23 @@ for (const signal of ['SIGINT', 'SIGTERM']) {
 }
 
 console.log(`seed ${seed}, ${connections} connections to each of two nodes, up to ${rate} per second`);
-const holds = await withTokens((tokens) =>
-  Certificates.with((certificates) =>
-    PolicyFile.with(POLICIES, ({ flags }) =>
-      Site.with({ name: 'open', flags }, (open) =>
-        Site.with(
-          { name: 'TLS and tokens', flags: [...flags, ...certificates.flags], tokens },
-          async (secured) => {
-            // Replay only one peer's link. Posing as both peers would legitimately isolate an open node.
-            const link = open.tap.recordings.findLast((bytes) => bytes.includes('GET /peer/link'));
-            if (link === undefined) throw new Error('no link was recorded');
-            const tls = secured.tap.recordings.filter(({ length }) => length > 0);
-            return (await Promise.all([open, secured].map((site) => visit(site, link, tls)))).every(Boolean);
-          },
+const holds = await withHeapProbe(() =>
+  withTokens((tokens) =>
+    Certificates.with((certificates) =>
+      PolicyFile.with(POLICIES, ({ flags }) =>
+        Site.with({ name: 'open', flags }, (open) =>
+          Site.with(
+            { name: 'TLS and tokens', flags: [...flags, ...certificates.flags], tokens },
+            async (secured) => {
+              // Replay only one peer's link. Posing as both peers would legitimately isolate an open node.
+              const link = open.tap.recordings.findLast((bytes) => bytes.includes('GET /peer/link'));
+              if (link === undefined) throw new Error('no link was recorded');
+              const tls = secured.tap.recordings.filter(({ length }) => length > 0);
+              return (await Promise.all([open, secured].map((site) => visit(site, link, tls)))).every(
+                Boolean,
+              );
+            },
+          ),
         ),
       ),
     ),
@@ -94,12 +99,14 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
   const repeat = async (step: () => unknown) => {
     for (; calls < connections; await pause(PAUSE_MS)) await step();
   };
-  const call = () => {
+  const isSampleDue = (samples: number) => calls % Math.ceil(connections / samples) === 0;
+  const call = async () => {
     // Send less on a busy machine. Catching up in one burst would stall the taps, and with them the links.
     const due = Math.min(connections, now() * rate, calls + (2 * rate * PAUSE_MS) / 1_000);
     for (; calls < due; calls += 1) {
-      // Both a leak and the warm-up follow the connections. By the clock, a busy machine would still be warming up at the end.
-      if (calls % Math.ceil(connections / SAMPLES) === 0) site.sample(calls);
+      if (isSampleDue(DESCRIPTOR_SAMPLES)) site.sampleDescriptors();
+      // A leak follows the connections, and not the clock.
+      if (isSampleDue(HEAP_SAMPLES)) await site.sampleHeap(calls);
       const next = callOf(random, target, calls);
       sent.set(next.kind, (sent.get(next.kind) ?? 0) + 1);
       const sending = send(next).then((status) => responses.record(next, status));
@@ -109,6 +116,7 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
   };
   await Promise.all([repeat(() => site.count()), repeat(call)]);
   await Promise.all(inFlight);
+  await site.sampleHeap(calls);
   const findings = [...(await site.findings()), responses.finding()];
   const kinds = [...sent].map(([kind, count]) => `${kind} ${count}`).sort();
   console.log(`\n${site.name}: ${calls} connections: ${kinds.join(', ')}`);

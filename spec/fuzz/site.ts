@@ -1,9 +1,9 @@
 /** Three nodes on loopback. The fuzzer targets the last one while a client writes to it. */
 import { readdirSync, readlinkSync } from 'node:fs';
-import { rssOf } from '../../bench/load/process-stats.ts';
+import { heapOf } from '../../bench/load/heap.ts';
 import type { Tokens } from '../../bench/load/tokens.ts';
 import { withResource } from '../../bench/resources.ts';
-import { type Point, trendOf } from '../../bench/soak/trend.ts';
+import { growthOf, type Point } from '../../bench/soak/growth.ts';
 import { LoadClient } from '../../src/app/cli/load-client.ts';
 import { KEEP_ALIVE_MS } from '../../src/base/limits.ts';
 import { eventually, type NodeProcess, ProcessCluster, TIMEOUT_MS } from '../cluster/processes.ts';
@@ -13,8 +13,8 @@ import { Tap } from './tap.ts';
 
 const REDIS_HOST = '127.0.0.2';
 const COUNTER = 'bench-client';
-/** In a shorter run, memory still grows because of JIT compilation. */
-const MIN_TREND_CONNECTIONS = 100_000;
+/** In a shorter run, the node is still loading modules and filling caches after the first third. */
+const MIN_JUDGED_CONNECTIONS = 5_000;
 /** Allows for peer connections that come and go. */
 const SPARE_DESCRIPTORS = 4;
 /** The fraction of increments that may get a 202, since six nodes and the fuzzer share the machine. */
@@ -30,7 +30,7 @@ export class Site {
   readonly #token: string | undefined;
   readonly #admin: string | undefined;
   readonly #client: LoadClient;
-  readonly #memory: Point[] = [];
+  readonly #heap: Point[] = [];
   readonly #descriptors: number[] = [];
   readonly #failures: string[] = [];
   #acknowledged = 0;
@@ -97,9 +97,12 @@ export class Site {
     else if (status !== 200 || Number(body) !== this.#acknowledged) this.#failures.push(`${status} ${body}`);
   }
 
-  sample(connections: number): void {
-    this.#memory.push([connections, rssOf(this.#node.pid) / 1e6]);
+  sampleDescriptors(): void {
     this.#descriptors.push(this.#open());
+  }
+
+  async sampleHeap(connections: number): Promise<void> {
+    this.#heap.push([connections, (await heapOf(this.#node)) / 1e6]);
   }
 
   /** Call this after the fuzzer has stopped. */
@@ -151,12 +154,10 @@ export class Site {
   }
 
   #growth(): Finding {
-    const [connections = 0, last = 0] = this.#memory.at(-1) ?? [];
-    const trend = connections < MIN_TREND_CONNECTIONS ? null : trendOf(this.#memory);
-    const thirds = [1, 2].map((third) => this.#memory[Math.floor((third * this.#memory.length) / 3)]?.[1]);
-    const course = [this.#memory[0]?.[1], ...thirds, last].map((mb) => mb?.toFixed(0)).join(', ');
-    const verdict = trend === null ? 'too short to show a trend' : trend.grows ? 'grows' : 'flat';
-    return [trend?.grows !== true, `memory: ${verdict}; ${course} MB at the start and after each third`];
+    const growth = growthOf(this.#heap, MIN_JUDGED_CONNECTIONS);
+    if (growth === null) return [true, 'heap: the run is too short to show growth'];
+    const { before, after, grows } = growth;
+    return [!grows, `heap: ${grows ? 'grows' : 'flat'}, from ${before.toFixed(1)} to ${after.toFixed(1)} MB`];
   }
 
   async #leftOpen(): Promise<Finding> {
