@@ -99,6 +99,12 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
   const repeat = async (step: () => unknown) => {
     for (; calls < connections; await pause(PAUSE_MS)) await step();
   };
+  // The client's increments take turns with the measurements of the heap, or the node would be blamed for their pauses.
+  let turn = Promise.resolve();
+  const inTurn = (step: () => Promise<void>) => {
+    turn = turn.then(step);
+    return turn;
+  };
   const isSampleDue = (samples: number) => calls % Math.ceil(connections / samples) === 0;
   const call = async () => {
     // Send less on a busy machine. Catching up in one burst would stall the taps, and with them the links.
@@ -106,7 +112,7 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
     for (; calls < due; calls += 1) {
       if (isSampleDue(DESCRIPTOR_SAMPLES)) site.sampleDescriptors();
       // A leak follows the connections, and not the clock.
-      if (isSampleDue(HEAP_SAMPLES)) await site.sampleHeap(calls);
+      if (isSampleDue(HEAP_SAMPLES)) await inTurn(() => site.sampleHeap(calls));
       const next = callOf(random, target, calls);
       sent.set(next.kind, (sent.get(next.kind) ?? 0) + 1);
       const sending = send(next).then((status) => responses.record(next, status));
@@ -114,7 +120,7 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
       void sending.then(() => inFlight.delete(sending));
     }
   };
-  await Promise.all([repeat(() => site.count()), repeat(call)]);
+  await Promise.all([repeat(() => inTurn(() => site.count())), repeat(call)]);
   await Promise.all(inFlight);
   await site.sampleHeap(calls);
   const findings = [...(await site.findings()), responses.finding()];

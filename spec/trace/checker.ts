@@ -144,7 +144,10 @@ export class Checker {
   }
 
   #violation(error: unknown, event: SourceLine | null): Violation {
-    if (!(error instanceof RuleViolation)) throw error;
+    if (!(error instanceof RuleViolation))
+      throw event === null
+        ? error
+        : new Error(`${event.file}:${event.lineNumber}: the event can't be replayed`, { cause: error });
     const { guard, message: detail } = error;
     if (event?.line == null || event.violation !== undefined)
       return { guard, detail, event, state: [], last: [] };

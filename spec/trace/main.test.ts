@@ -34,6 +34,10 @@ const BAD_INPUT: Record<string, [files: Record<string, string>, expected: RegExp
   'a file of other text': [{ a: VALID, b: 'not a trace\n' }, /b:1: the line is not a trace event/],
   'other text after a trace': [{ a: `${VALID}more\n` }, /a:3: the line is not a trace event/],
   'an event with an invalid field': [{ a: traceOf({ event: 'failed' }) }, /a:2: invalid reason/],
+  'an event with damaged operations': [
+    { a: traceOf({ event: 'operation read', counter: 'c', status: 200, operation: '{', at: 0, value: '0' }) },
+    /a:2: the event can't be replayed/,
+  ],
   'a file that is named twice': [{ a: VALID }, /\.\/a is listed twice/, ['a', './a']],
   "the lack of a peer's trace": [
     { a: traceOf({ event: 'link up', peer: 'b' }) },
