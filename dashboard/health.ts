@@ -50,7 +50,7 @@ export function diagnose(view: View): readonly [Finding, ...Finding[]] {
     ...slowNodes(view, service),
     ...brokenLinks(view, service),
     // The findings above are the likely reason for these failures, and mention them.
-    unexplained,
+    noMajority === null ? unexplained : null,
     ...failingLookups(view),
     ...nodes.flatMap(nodeFindings),
     differentPolicies(view),
