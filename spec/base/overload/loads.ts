@@ -83,9 +83,11 @@ export function workers(count: number, options: RequestOptions = {}): Load {
   };
 }
 
-export function burst(count: number, time = 0, options: RequestOptions = {}): Load {
+/** With `isNew`, each request opens a connection. */
+export function burst(count: number, time = 0, options: RequestOptions & { isNew?: boolean } = {}): Load {
   return (world, begin) => {
-    for (let at = 0; at < count; at += 1) world.after(time, () => world.send(options, begin()));
+    for (let at = 0; at < count; at += 1)
+      world.after(time, () => world.send(options, begin(), options.isNew));
   };
 }
 

@@ -30,6 +30,12 @@ const survives = (goodput: number, answered = 0.95) => [
   RECOVERS,
 ];
 const leavers = (count: number): [Load] => [burst(count, 2_000, { timeout: 20 })];
+/** Callers that close their connection right after sending a request, about 20 times per second. */
+const hangUps = (options: Parameters<typeof pool>[1], rate = 0.007): [Load] => [
+  pool(rate, { ...options, timeout: 1, open: 0 }),
+];
+/** Its requests are slow, so each hang-up is a loss. */
+const IMPATIENT = { token: 'impatient', parkedMs: 800 };
 const at = (time: number, change: Partial<World>): [Load] => [
   (world) => world.after(time, () => Object.assign(world, change)),
 ];
@@ -43,6 +49,11 @@ export const SCENARIOS = {
     {},
     at(0, { slowdown: 3 }),
     [pool(surge(2 / 3, 0.5 / 3), GATEWAY), ...survives(0.5 / 3)],
+  ],
+  '5,000 tokens at a slow node at 2x': [
+    {},
+    at(0, { slowdown: 3 }),
+    [pool(surge(2 / 3, 0.5 / 3), { ...GATEWAY, tokens: 5_000 }), ...survives(0.5 / 3)],
   ],
   'patient callers at 2x': [
     {},
@@ -90,10 +101,35 @@ export const SCENARIOS = {
     leavers(10),
     [workers(400), { from: 3_000, to: 6_000, goodput: 0.45 }, { from: 11_000, goodput: 0.85 }],
   ],
+  'ten callers that leave a long line': [
+    {},
+    leavers(10),
+    [workers(500), { from: 3_000, to: 6_000, goodput: 0.45 }, { from: 11_000, goodput: 0.7 }],
+  ],
   'callers of another token that leave': [
     {},
     [burst(10, 2_000, { timeout: 20, token: 'impatient' })],
     [workers(2_000), ALL_OK],
+  ],
+  'a burst during hang-ups': [{}, hangUps({ token: 'reader' }), [burst(2_000, 3_000), ALL_OK]],
+  'a burst during hang-ups of the same token': [{}, hangUps({}), [burst(500, 3_000), ALL_OK]],
+  'a burst during hang-ups of 20 tokens': [{}, hangUps({ tokens: 20 }, 0.1), [burst(1_000, 3_000), ALL_OK]],
+  'a burst during losses of another token': [{}, hangUps(IMPATIENT, 0.03), [burst(2_000, 3_000), ALL_OK]],
+  'a burst across regions during losses of another token': [
+    { rttMs: 100, hasBusyPeer: true },
+    hangUps(IMPATIENT),
+    [burst(200, 3_000), { ok: 1, p99: 250 }],
+  ],
+  'a burst of connections during losses of another token': [
+    {},
+    at(0, { slowdown: 2 }),
+    hangUps(IMPATIENT),
+    [burst(500, 3_000, { isNew: true }), ALL_OK],
+  ],
+  'a burst after the overload of another token': [
+    {},
+    [pool(surge(2, 0.01), { ...GATEWAY, token: 'noisy' })],
+    [burst(1_000, 8_100), ALL_OK],
   ],
   'instant retries': [{}, [workers(4_000), { from: 6_000, answered: 0.99 }]],
   'a noisy token': [

@@ -91,6 +91,7 @@ export class World {
   #inMemory = 0;
   #operations = 0;
   #parked = 0;
+  #accepted = 0;
 
   constructor(TestedGate: typeof Gate, seed: number, cluster: Partial<Cluster> = {}) {
     this.cluster = { ...CLUSTER, ...cluster };
@@ -135,6 +136,7 @@ export class World {
   }
 
   readonly #accepts = {
+    count: () => this.#accepted,
     backlogAge: () => (this.#backlog.requests.length > 0 ? this.now - this.#backlog.since : 0),
     drop: (age: number): void => {
       if (this.#accepts.backlogAge() < age) return;
@@ -165,7 +167,9 @@ export class World {
       this.#gate.tick(this.#measure);
     }
     const backlog = this.#backlog;
-    this.#unread.push(...backlog.requests.splice(0, (PER_TURN.acceptMs * CAPACITY) / this.slowdown));
+    const accepted = backlog.requests.splice(0, (PER_TURN.acceptMs * CAPACITY) / this.slowdown);
+    this.#accepted += accepted.length;
+    this.#unread.push(...accepted);
     if (backlog.requests.length === 0) backlog.since = this.now;
     for (const request of this.#unread.splice(0, PER_TURN.reads)) this.#read(request);
     this.#microtasks.pop()?.();

@@ -11,12 +11,16 @@ import { ACCEPTS } from './turns.ts';
 
 /** How long the work in flight should take. With more, every pause makes clients time out. With less, batches get too small. */
 const TARGET_MS = 70;
-/** How often the window and the wait are adjusted. */
+/** A request that takes this long, apart from the travel time, has been held up by the node. */
+const SLOW_MS = 2 * TARGET_MS;
+/** How often the window is adjusted. */
 const PERIOD_MS = 100;
-/** The usual minimum lets a burst start at once, but is more than a slow node can finish in time. */
-const MIN_WINDOW = { usual: MAX_PIPELINED, overloaded: 16 };
-/** How long a single request may wait, and how long that takes to double again after losses have shortened it. */
+/** The usual minimum lets a burst start at once, but is more than a slow node can finish in time for impatient callers. */
+const MIN_WINDOW = { usual: MAX_PIPELINED, impatient: 16 };
+/** The longest and the shortest wait, and how long a wait takes to double again while requests are still being shed. */
 const WAIT_MS = { max: 1_000, min: 30, doubling: 10_000 };
+/** If this many queues fail in the same period, the node is the cause, and not their callers. */
+const CROWD = 10;
 /** The age at which a backlog of connections is closed in a reconnect storm. */
 const STALE_BACKLOG_MS = 200;
 /** A request with more operations than this is bulk work. */
@@ -39,6 +43,50 @@ export interface Conditions {
   readonly parked: number;
 }
 
+/** How long single requests may wait. A wait in which callers give up only wastes their time, so losses shorten it. */
+class Wait {
+  /** When a request was last shed or lost. */
+  #failedAt = 0;
+  /** The wait at that time. */
+  #ms = WAIT_MS.max;
+
+  /** The wait in milliseconds. */
+  at(now: number): number {
+    return now - this.#failedAt >= WAIT_MS.max ? WAIT_MS.max : this.#ms;
+  }
+
+  /** Notes that requests have failed. `losses` of them had waited in vain, and each of those halves the wait. */
+  noteFailure(now: number, losses: number): void {
+    const grown = Math.min(WAIT_MS.max, this.at(now) * 2 ** ((now - this.#failedAt) / WAIT_MS.doubling));
+    this.#ms = Math.max(WAIT_MS.min, grown / 2 ** losses);
+    this.#failedAt = now;
+  }
+}
+
+/**
+ * The wait that all queues have in common. If an overload comes from thousands of tokens, each has too few requests to learn from
+ * its own losses. So a crowd of queues that fail in the same period counts as one failure here, and fewer count as none.
+ */
+class CommonWait extends Wait {
+  readonly #failed = new Set<object>();
+  readonly #lost = new Set<object>();
+
+  noteShed(queue: object): void {
+    this.#failed.add(queue);
+  }
+
+  noteLost(queue: object): void {
+    this.#failed.add(queue);
+    this.#lost.add(queue);
+  }
+
+  endPeriod(now: number): void {
+    if (this.#failed.size >= CROWD) this.noteFailure(now, Math.floor(this.#lost.size / CROWD));
+    this.#failed.clear();
+    this.#lost.clear();
+  }
+}
+
 /** Each token has a queue of each kind. Only single requests have callers that are in a hurry. */
 export type QueueKind = 'single' | 'pipeline' | 'bulk';
 
@@ -50,6 +98,8 @@ interface Queue {
   running: number;
   /** The turns that it has had since it last started a request. */
   turns: number;
+  /** Only its own losses shorten it, so that one token's callers can't cost another its requests. */
+  readonly wait: Wait;
 }
 
 /** One request's place. Pass it to `leave` in any state. */
@@ -58,7 +108,10 @@ export interface Ticket {
   readonly queue: Queue;
   readonly caller: Caller;
   readonly cost: number;
-  since: number;
+  /** When it arrived. */
+  readonly since: number;
+  /** Whether its queue was impatient when it started. */
+  isImpatient: boolean;
   readonly decided: () => void;
 }
 
@@ -72,16 +125,20 @@ const DEFAULTS = {
 
 export class Gate {
   readonly #options: typeof DEFAULTS;
-  /** Requests start while fewer operations than this are in flight. */
+  /** Requests start while fewer operations than this are in flight. Losses don't affect it. */
   #window = MIN_WINDOW.usual;
-  #waitMs = WAIT_MS.max;
-  /** When a request was last shed or lost. */
-  #failedAt = 0;
+  /** The part of the window that impatient queues may fill. Only its minimum differs. */
+  #impatientWindow = MIN_WINDOW.usual;
+  #travelMs = 0;
+  /** Whether most new connections replace those of lost requests. */
+  #isReconnectStorm = false;
+  readonly #commonWait = new CommonWait();
   /** In operations. */
   #running = 0;
+  #runningImpatient = 0;
   /** In requests. */
   #waiting = 0;
-  #period = { start: 0, finished: 0, peak: 0, parked: 0 };
+  #period = { start: 0, finished: 0, peak: 0, parked: 0, lost: 0, accepted: 0 };
   readonly #queues = new WeakMap<Holder, Partial<Record<QueueKind, Queue>>>();
   /** The queues that aren't empty. The first has the next turn. */
   readonly #rotation: Queue[] = [];
@@ -93,18 +150,27 @@ export class Gate {
 
   /** Whether a request of `cost` operations would start at once, whatever its queue. */
   hasRoom(cost = 1): boolean {
-    return this.#waiting === 0 && this.#fits(cost) && !this.#crowdsOut(this.#running);
+    return (
+      this.#waiting === 0 && this.#fits(cost) && !this.#crowdsOut(this.#running) && this.#fitsImpatient()
+    );
   }
 
   /** `cost` is the number of operations. Only a ticket that is returned as `waiting` gets a call of `decided`, which must not throw. */
   enter(holder: Holder, kind: QueueKind, cost: number, caller: Caller, decided: () => void): Ticket {
     const { ceiling, now } = this.#options;
     const queue = this.#queueOf(holder, kind);
-    const ticket: Ticket = { state: 'waiting', queue, caller, cost, since: 0, decided };
+    const ticket: Ticket = {
+      state: 'waiting',
+      queue,
+      caller,
+      cost,
+      since: now(),
+      isImpatient: false,
+      decided,
+    };
     if (this.hasRoom(cost)) this.#grant(ticket);
     else if (this.#waiting >= ceiling && this.#exceedsShare(queue, ceiling)) this.#shed(ticket);
     else {
-      ticket.since = now();
       this.#waiting += 1;
       if (queue.waiting.push(ticket) === 1) this.#rotation.push(queue);
       this.#schedule();
@@ -113,14 +179,17 @@ export class Gate {
   }
 
   leave(ticket: Ticket): void {
-    const { state, queue, cost, caller } = ticket;
+    const { state, queue, cost, caller, since } = ticket;
     ticket.state = 'ended';
     if (state === 'waiting') this.#remove(ticket);
     if (state !== 'granted') return;
     this.#running -= cost;
     queue.running -= cost;
+    if (ticket.isImpatient) this.#runningImpatient -= cost;
     this.#period.finished += cost;
-    if (queue.kind === 'single' && hasLeft(caller)) this.#lose(queue);
+    // If the node was quick, a hang-up says nothing about its load.
+    if (queue.kind === 'single' && hasLeft(caller) && this.#options.now() - since >= SLOW_MS + this.#travelMs)
+      this.#lose(queue);
     this.#schedule();
   }
 
@@ -138,34 +207,52 @@ export class Gate {
   }
 
   #adjust(now: number, { isCpuBound, travelMs, parked }: Conditions): void {
-    const { start, finished, peak } = this.#period;
+    const { accepts } = this.#options;
+    const { start, finished, peak, lost, accepted } = this.#period;
     // Connections that wait to be accepted can't even get a 503 until the node has time for them.
-    const isAccepting = this.#options.accepts.backlogAge() >= PERIOD_MS;
+    const isAccepting = accepts.backlogAge() >= PERIOD_MS;
     const measured = isAccepting ? 0 : (finished * (TARGET_MS + travelMs)) / (now - start);
-    // A disk or a link serves more requests in the same time.
-    const spare = isCpuBound ? 0 : 2 * Math.min(this.#window, peak - parked);
-    const floor = this.#waitMs < WAIT_MS.max / 4 ? MIN_WINDOW.overloaded : MIN_WINDOW.usual;
-    this.#window = Math.max((this.#window + measured) / 2, spare, floor);
-    const grown = Math.min(WAIT_MS.max, this.#waitMs * 2 ** ((now - start) / WAIT_MS.doubling));
-    this.#waitMs = now - this.#failedAt >= WAIT_MS.max ? WAIT_MS.max : grown;
-    this.#period = { start: now, finished: 0, peak: this.#running, parked };
+    const adjusted = (window: number, floor: number) => {
+      // A disk or a link serves more requests in the same time.
+      const spare = isCpuBound ? 0 : 2 * Math.min(window, peak - parked);
+      return Math.max((window + measured) / 2, spare, floor);
+    };
+    this.#window = adjusted(this.#window, MIN_WINDOW.usual);
+    this.#impatientWindow = adjusted(this.#impatientWindow, MIN_WINDOW.impatient);
+    this.#commonWait.endPeriod(now);
+    this.#travelMs = travelMs;
+    this.#isReconnectStorm = lost > (accepts.count() - accepted) / 2;
+    this.#period = {
+      start: now,
+      finished: 0,
+      peak: this.#running,
+      parked,
+      lost: 0,
+      accepted: accepts.count(),
+    };
   }
 
   #expires({ queue, since, caller }: Ticket, now: number): boolean {
     if (queue.kind !== 'single') return now - since >= REQUEST_TIMEOUT_MS;
     const isLost = now - since >= (hasLeft(caller) ? WAIT_MS.min : WAIT_MS.max);
     if (isLost) this.#lose(queue);
-    return isLost || (now - since >= this.#waitMs && this.#exceedsShare(queue, this.#window / 2));
+    const isOverdue = now - since >= this.#waitOf(queue, now);
+    return isLost || (isOverdue && this.#exceedsShare(queue, this.#impatientWindow / 2));
   }
 
   /** A request has waited in vain, which is what tells an overload from a burst, a pause or a cold start. */
   #lose(queue: Queue): void {
-    // The longer queues are the overload, and a token's impatience must not cost another its requests.
-    if (!this.#exceedsShare(queue, this.#waiting)) return;
+    const now = this.#options.now();
     // Callers that still leave must be waiting to be accepted. Each comes back on a new connection, behind the dead ones.
-    if (this.#waitMs < 2 * WAIT_MS.min) this.#options.accepts.drop(STALE_BACKLOG_MS);
-    this.#failedAt = this.#options.now();
-    this.#waitMs = Math.max(WAIT_MS.min, this.#waitMs / 2);
+    if (this.#isReconnectStorm && this.#waitOf(queue, now) < 2 * WAIT_MS.min)
+      this.#options.accepts.drop(STALE_BACKLOG_MS);
+    this.#period.lost += 1;
+    queue.wait.noteFailure(now, 1);
+    this.#commonWait.noteLost(queue);
+  }
+
+  #waitOf(queue: Queue, now: number): number {
+    return Math.min(queue.wait.at(now), this.#commonWait.at(now));
   }
 
   /** Requests start in a microtask, because the engine may be in the middle of delivering results. */
@@ -182,7 +269,7 @@ export class Gate {
     for (let skipped = 0; skipped < rotation.length && this.#fits(1); ) {
       const queue = rotation[0] as Queue;
       const ticket = queue.waiting[0] as Ticket;
-      skipped = this.#crowdsOut(queue.running) ? skipped + 1 : 0;
+      skipped = this.#mustYield(queue) ? skipped + 1 : 0;
       const isDue = skipped === 0 && ++queue.turns >= ticket.cost;
       if (isDue && !this.#fits(ticket.cost)) return;
       rotation.push(rotation.shift() as Queue);
@@ -199,6 +286,20 @@ export class Gate {
     return this.#running === 0 || (isOpen && this.#running + cost <= this.#options.ceiling);
   }
 
+  /** Whether `queue` has used up its part of the room, so that only other queues may start requests. */
+  #mustYield(queue: Queue): boolean {
+    return this.#crowdsOut(queue.running) || (!this.#fitsImpatient() && this.#isImpatient(queue));
+  }
+
+  #fitsImpatient(): boolean {
+    return this.#runningImpatient - this.#period.parked < this.#impatientWindow;
+  }
+
+  /** Whether losses have made the queue's wait much shorter. The start of the period is exact enough, and saves reading the clock. */
+  #isImpatient(queue: Queue): boolean {
+    return queue.kind === 'single' && this.#waitOf(queue, this.#period.start) < WAIT_MS.max / 4;
+  }
+
   /** A queue stops at three quarters of the room that the others leave, so that its slow requests can't lock them out. */
   #crowdsOut(running: number): boolean {
     return running > 3 * (this.#options.ceiling - this.#running);
@@ -212,12 +313,15 @@ export class Gate {
     ticket.state = 'granted';
     ticket.queue.running += ticket.cost;
     this.#running += ticket.cost;
+    ticket.isImpatient = this.#isImpatient(ticket.queue);
+    if (ticket.isImpatient) this.#runningImpatient += ticket.cost;
     this.#period.peak = Math.max(this.#period.peak, this.#running);
   }
 
   #shed(ticket: Ticket): void {
     ticket.state = 'shed';
-    this.#failedAt = this.#options.now();
+    ticket.queue.wait.noteFailure(this.#options.now(), 0);
+    this.#commonWait.noteShed(ticket.queue);
   }
 
   #remove(ticket: Ticket): void {
@@ -231,7 +335,7 @@ export class Gate {
   #queueOf(holder: Holder, kind: QueueKind): Queue {
     const queues = this.#queues.get(holder) ?? {};
     if (queues[kind] === undefined) this.#queues.set(holder, queues);
-    queues[kind] ??= { kind, waiting: [], running: 0, turns: 0 };
+    queues[kind] ??= { kind, waiting: [], running: 0, turns: 0, wait: new Wait() };
     return queues[kind];
   }
 }

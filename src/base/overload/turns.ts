@@ -34,6 +34,7 @@ interface Backlog {
 let postponed: Record<'requests' | 'turns', (() => void)[]> | null = null;
 const backlogs = new Map<Server, Backlog>();
 let droppedAt = -Infinity;
+let accepted = 0;
 
 export function acceptInBursts(server: Server): void {
   const taken = () => {
@@ -43,7 +44,10 @@ export function acceptInBursts(server: Server): void {
     if (postponed === null) accept();
     return backlog;
   };
-  server.prependListener('connection', taken);
+  server.prependListener('connection', () => {
+    accepted += 1;
+    taken();
+  });
   server.on('drop', () => {
     const backlog = taken();
     if (--backlog.toDrop <= 0) server.maxConnections = Infinity;
@@ -80,6 +84,8 @@ function endIteration(deadline: number, iterations: number): void {
 
 /** What the gate needs for the connections that wait in the kernel. Times are in milliseconds. */
 export const ACCEPTS = {
+  /** How many connections the process has accepted so far. */
+  count: (): number => accepted,
   /** For how long some connection has always been waiting to be accepted. */
   backlogAge(): number {
     return backlogs.values().reduce((age, { since }) => Math.max(age, performance.now() - since), 0);
