@@ -97,8 +97,9 @@ export function entryKindOf(operation: AnyOperation): EntryKind<EntryOperation> 
   return isEntryOperation(operation) ? entryKindsByType[operation.type] : null;
 }
 
+/** Support must be able to block a customer in a full cluster, and its tools always send a key. */
 export function ignoresMaxKeys(operation: AnyOperation): boolean {
-  return entryKindOf(operation)?.ignoresMaxKeys ?? false;
+  return entryKindOf(operation)?.ignoresMaxKeys ?? rightFor(operation) === 'assign';
 }
 
 export function isUrgent(operation: AnyOperation): boolean {

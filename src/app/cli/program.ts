@@ -663,7 +663,7 @@ function addTokenCommands(program: Command): void {
     )
     .option(
       '--new-keys <count>',
-      'maximum number of idempotency keys and holds the token can create per minute on each node',
+      'maximum number of idempotency keys, holds and account changes the token can store per minute on each node',
       parseAllowance,
     )
     .addOption(fileOption())

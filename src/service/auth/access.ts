@@ -12,7 +12,7 @@ import { overloaded, unavailable } from '../api/reasons.ts';
 import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { type Allowance, Charges, CreationAllowances } from './allowances.ts';
 
-/** The fraction of --max-keys beyond which only tokens that may change plans get new keys, so that they can suspend a customer. */
+/** The fraction of --max-keys beyond which only tokens that may change plans get new keys, so that they can still correct a customer's usage. */
 const UNRESERVED_KEYS = 0.99;
 
 export interface Permissions extends Allowance {
@@ -48,7 +48,7 @@ export class Client implements Holder {
   rank: Rank = RANKS.global;
   readonly #pools: Pools;
   readonly #shadows = new Charges();
-  readonly #creations = new CreationAllowances((limit) => ({
+  readonly #creations = new CreationAllowances(this, (limit) => ({
     ...this.#exceeded(limit),
     isOverAllowance: true,
   }));

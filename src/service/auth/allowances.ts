@@ -3,8 +3,9 @@
 import { ALLOWANCE_PERIOD_MS } from '../../base/limits.ts';
 import { hasData } from '../../counter/ops/restore.ts';
 import { NOTHING, visibleValue } from '../../counter/value.ts';
+import { expectedChanges, mayChangeAccount, storedChanges } from '../api/account-changes.ts';
 import { countersOf, endsHold, entriesOf, mayStoreRecord, withExistingKey } from '../api/creations.ts';
-import type { Execute, Result, Unavailable, WriteRequest } from '../api/execute.ts';
+import type { Execute, Principal, Result, Unavailable, WriteRequest } from '../api/execute.ts';
 import { governed } from '../api/policies.ts';
 import { lacksKey } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
@@ -12,19 +13,23 @@ import type { Api } from '../api/service.ts';
 /** Each is unlimited by default. */
 export interface Allowance {
   readonly newCounters?: number | undefined;
-  /** Idempotency keys and holds. An all-or-nothing request has one for each counter. */
+  /** Idempotency keys, holds, grants and changes in the activity. An all-or-nothing request has one for each counter. */
   readonly newKeys?: number | undefined;
 }
+
+const CHANGES_COUNT = "each change to a customer's account counts as a key";
 
 type OnWritten = (result: Result<WriteRequest['type']>) => void;
 
 export class CreationAllowances {
   readonly #counters = new Charges();
   readonly #keys = new Charges();
+  readonly #token: Principal;
   /** Builds the result for a request that exceeds the given limit. */
   readonly #exceeded: (limit: string) => Unavailable;
 
-  constructor(exceeded: (limit: string) => Unavailable) {
+  constructor(token: Principal, exceeded: (limit: string) => Unavailable) {
+    this.#token = token;
     this.#exceeded = exceeded;
   }
 
@@ -45,20 +50,19 @@ export class CreationAllowances {
     request: WriteRequest,
     done: OnWritten,
   ): void {
-    if (newCounters === undefined) this.#chargeKeys(api.execute, newKeys, request, done);
+    if (newCounters === undefined) this.#chargeKeys(api, newKeys, request, done);
     else {
       // Writes that create nothing are looked up too: the lookup can wait for the disk, and they must not overtake others.
       findMissing(api.execute, countersOf(request), (missing) => {
         const isFree =
           missing.length === 0 || !mayStoreRecord(governed(request, api.service) ?? request, api.service.now);
-        if (isFree || this.#counters.add(missing, newCounters))
-          this.#chargeKeys(api.execute, newKeys, request, done);
+        if (isFree || this.#counters.add(missing, newCounters)) this.#chargeKeys(api, newKeys, request, done);
         else this.#onlyIfRetry(api.execute, request, `${newCounters} new counters per minute`, done);
       });
     }
   }
 
-  /** A key outlives its counter, as after a delete, and its retry creates nothing. */
+  /** A retry creates nothing, even if its counter is gone by now. A sequence's next number is not a retry. */
   #onlyIfRetry(execute: Execute, request: WriteRequest, limit: string, done: OnWritten): void {
     if (entriesOf(request).length === 0) done(this.#exceeded(limit));
     else
@@ -67,31 +71,52 @@ export class CreationAllowances {
       );
   }
 
-  #chargeKeys(execute: Execute, allowance: number | undefined, request: WriteRequest, done: OnWritten): void {
-    if (allowance === undefined || this.#keys.add(entriesOf(request), allowance)) execute(request, done);
-    else {
-      // A retry must still get its response, or the allowance would keep clients from resolving unknown outcomes.
-      execute(withExistingKey(request), (result) =>
-        done(lacksKey(result) ? this.#exceeded(`${allowance} new keys and holds per minute`) : result),
-      );
-    }
+  #chargeKeys(api: Api, allowance: number | undefined, request: WriteRequest, done: OnWritten): void {
+    const { execute, service } = api;
+    if (allowance === undefined) return void execute(request, done);
+    const isChange = mayChangeAccount(request, this.#token);
+    const changes = isChange ? expectedChanges(request, service) : 0;
+    const settle = this.#keys.reserve(entriesOf(request), changes, allowance);
+    if (settle !== null)
+      return void execute(request, (result) => {
+        if (isChange) settle(storedChanges(request, result, service) ?? changes);
+        done(result);
+      });
+    // A retry must still get its response, or the allowance would keep clients from resolving unknown outcomes.
+    const limit = `${allowance} new keys and holds per minute`;
+    if (changes > 0) this.#onlyIfRetry(execute, request, `${limit} (${CHANGES_COUNT})`, done);
+    else
+      execute(withExistingKey(request), (result) => done(lacksKey(result) ? this.#exceeded(limit) : result));
   }
 }
 
-/** The distinct things that were charged to one allowance in the current period. */
+/** What was charged to one allowance in the current period. */
 export class Charges {
-  #names = new Set<string>();
-  /** By `performance.now()`. */
-  #periodStart = -Infinity;
+  /** `start` is by `performance.now()`. */
+  #period = { start: -Infinity, names: new Set<string>(), unnamed: 0 };
 
   /** Charges all of `names`, each once per period. Returns false and charges none if that would exceed `allowance`. */
   add(names: readonly string[], allowance: number): boolean {
+    return this.reserve(names, 0, allowance) !== null;
+  }
+
+  /**
+   * Like `add`, but also charges an estimate of `unnamed` things. Returns a function that replaces the estimate with the actual
+   * number, or null if they don't all fit.
+   */
+  reserve(names: readonly string[], unnamed: number, allowance: number): ((actual: number) => void) | null {
     const now = performance.now();
-    if (now - this.#periodStart >= ALLOWANCE_PERIOD_MS) [this.#names, this.#periodStart] = [new Set(), now];
-    const fresh = names.filter((name) => !this.#names.has(name));
-    if (fresh.length > 0 && this.#names.size + fresh.length > allowance) return false;
-    for (const name of fresh) this.#names.add(name);
-    return true;
+    if (now - this.#period.start >= ALLOWANCE_PERIOD_MS)
+      this.#period = { start: now, names: new Set(), unnamed: 0 };
+    const period = this.#period;
+    const fresh = names.filter((name) => !period.names.has(name));
+    const count = fresh.length + unnamed;
+    if (count > 0 && period.names.size + period.unnamed + count > allowance) return null;
+    for (const name of fresh) period.names.add(name);
+    period.unnamed += unnamed;
+    return (actual) => {
+      period.unnamed += actual - unnamed;
+    };
   }
 }
 
