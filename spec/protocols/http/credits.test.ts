@@ -238,7 +238,7 @@ test('a grant that times out is audited and counted as unknown', async (t) => {
   t.deepEqual(metrics.http.credits.grant, { counted: 0, refused: 0, 'not-counted': 0, unknown: 1 });
 });
 
-test("grants count toward a token's allowance of keys, but their retries and revocations do not", async (t) => {
+test("grants and revocations count toward a token's allowance of keys, but their retries do not", async (t) => {
   const authenticator = new Authenticator(tokensOf({ billing: { assign: ['api:'], newKeys: 1 } }));
   const { summary } = await start(t, { authenticator });
   const grant = (id: string) => summary(`PUT /counter/api:a/credits/${id}`, '5', 'billing');
@@ -246,7 +246,7 @@ test("grants count toward a token's allowance of keys, but their retries and rev
     [await grant('a'), await grant('b'), await grant('a')],
     ['200 counted', '503 unavailable unknown', '200 counted'],
   );
-  t.is(await summary('DELETE /counter/api:a/credits/a', '', 'billing'), '200 counted');
+  t.is(await summary('DELETE /counter/api:a/credits/a', '', 'billing'), '503 unavailable unknown');
 });
 
 test('grants are stored for a tenth beyond --max-keys', async (t) => {

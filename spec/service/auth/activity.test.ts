@@ -47,28 +47,27 @@ const subscribe = (at: number) => `PUT ${A}/plan {"plan":"${at % 2 === 0 ? 'pro'
 const keyed = (key: string) => ({ 'Idempotency-Key': key });
 const numbered = (at: number) => ({ 'Idempotency-Sequence': `${uuidAt(NOW, 1)}/${at + 1}` });
 
-/** How many changes fit in an allowance of 4. A new key or grant ID is a row too. */
-const CHANGES: Record<string, [number, (at: number) => string, ((at: number) => Record<string, string>)?]> = {
-  overrides: [4, override],
-  'overrides and their ends': [4, (at) => (at % 2 === 0 ? override(at) : `DELETE ${A}/overrides/x`)],
-  subscriptions: [4, (at) => (at % 2 === 0 ? subscribe(at) : `DELETE ${A}/plan`)],
-  sets: [4, (at) => `PUT ${A} ${at}`],
-  deletes: [4, () => `DELETE ${A}`],
-  'changes with keys': [2, subscribe, (at) => keyed(`${at}`)],
-  'changes in one sequence': [3, subscribe, numbered],
-  'sets in one sequence': [3, (at) => `PUT ${A} ${at}`, numbered],
-  grants: [2, (at) => `PUT ${A}/credits/${at} 5`],
-  'revocations of one grant': [3, (at) => `DELETE ${A}/credits/g?amount=${at + 1}`],
+const CHANGES: Record<string, [(at: number) => string, ((at: number) => Record<string, string>)?]> = {
+  overrides: [override],
+  'overrides and their ends': [(at) => (at % 2 === 0 ? override(at) : `DELETE ${A}/overrides/x`)],
+  subscriptions: [(at) => (at % 2 === 0 ? subscribe(at) : `DELETE ${A}/plan`)],
+  sets: [(at) => `PUT ${A} ${at}`],
+  deletes: [() => `DELETE ${A}`],
+  'changes with keys': [subscribe, (at) => keyed(`${at}`)],
+  'changes in one sequence': [subscribe, numbered],
+  'sets in one sequence': [(at) => `PUT ${A} ${at}`, numbered],
+  grants: [(at) => `PUT ${A}/credits/${at} 5`],
+  'revocations of one grant': [(at) => `DELETE ${A}/credits/g?amount=${at + 1}`],
 };
 
-for (const [what, [count, requestAt, headersAt]] of Object.entries(CHANGES))
-  test(`${what} use up the allowance of new keys`, async (t) => {
+for (const [what, [requestAt, headersAt]] of Object.entries(CHANGES))
+  test(`${what} each take one of the allowance of new keys`, async (t) => {
     const { respond, send, changes } = await start(t, 4);
-    for (let at = 0; at < count; at += 1) t.is(await send(requestAt(at), headersAt?.(at)), 200);
-    const { status, text } = await respond(requestAt(count), headersAt?.(count));
+    for (let at = 0; at < 4; at += 1) t.is(await send(requestAt(at), headersAt?.(at)), 200);
+    const { status, text } = await respond(requestAt(4), headersAt?.(4));
     t.is(status, 503);
     t.regex(text, /reached its limit of 4 new keys/);
-    t.is(await changes(), count);
+    t.is(await changes(), 4);
   });
 
 test('erasing a customer uses up the allowance, even if there was none', async (t) => {
@@ -126,7 +125,7 @@ test('requests that add nothing to the activity leave the allowance alone', asyn
 });
 
 test('a retry of a change gets its response, and is never charged', async (t) => {
-  const { send, changes } = await start(t, 4);
+  const { send, changes } = await start(t, 2);
   const grant = `PUT ${A}/credits/g 5`;
   for (const _attempt of [1, 2, 3]) t.is(await send(override(0), keyed('k')), 200);
   for (const _attempt of [1, 2, 3]) t.is(await send(grant), 200);

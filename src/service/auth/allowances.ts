@@ -13,7 +13,7 @@ import type { Api } from '../api/service.ts';
 /** Each is unlimited by default. */
 export interface Allowance {
   readonly newCounters?: number | undefined;
-  /** Idempotency keys, holds, grants and changes in the activity. An all-or-nothing request has one for each counter. */
+  /** Idempotency keys, holds, and changes in the activity, each with its key or grant ID. An all-or-nothing request has one for each counter. */
   readonly newKeys?: number | undefined;
 }
 
@@ -101,21 +101,22 @@ export class Charges {
   }
 
   /**
-   * Like `add`, but also charges an estimate of `unnamed` things. Returns a function that replaces the estimate with the actual
-   * number, or null if they don't all fit.
+   * Like `add`, but for a request that is expected to make `changes`. It costs one for each, which covers as many of its `names`.
+   * Returns a function that corrects the charge with the actual number, or null if the request doesn't fit.
    */
-  reserve(names: readonly string[], unnamed: number, allowance: number): ((actual: number) => void) | null {
+  reserve(names: readonly string[], changes: number, allowance: number): ((actual: number) => void) | null {
     const now = performance.now();
     if (now - this.#period.start >= ALLOWANCE_PERIOD_MS)
       this.#period = { start: now, names: new Set(), unnamed: 0 };
     const period = this.#period;
     const fresh = names.filter((name) => !period.names.has(name));
+    const unnamed = Math.max(0, changes - fresh.length);
     const count = fresh.length + unnamed;
     if (count > 0 && period.names.size + period.unnamed + count > allowance) return null;
     for (const name of fresh) period.names.add(name);
     period.unnamed += unnamed;
     return (actual) => {
-      period.unnamed += actual - unnamed;
+      period.unnamed += Math.max(0, actual - fresh.length) - unnamed;
     };
   }
 }
