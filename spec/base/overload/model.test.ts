@@ -60,10 +60,10 @@ const MUTANTS: Record<string, readonly [ScenarioName, from: string, to: string]>
   'the wait is never reset': ['a burst after an overload', '>= WAIT_MS.max ?', '>= Infinity ?'],
   'every backlog is a reconnect storm': [
     'a burst of connections during losses of another token',
-    'this.#isReconnectStorm &&',
+    'isWasted &&',
     '',
   ],
-  'stale connections are accepted': ['a gateway at 2x', 'drop(STALE_BACKLOG_MS)', 'drop(Infinity)'],
+  'stale connections are accepted': ['a gateway at 2x', 'drop(STORM.staleBacklogMs)', 'drop(Infinity)'],
 };
 
 for (const [name, [scenario, from, to]] of Object.entries(MUTANTS))

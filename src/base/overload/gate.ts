@@ -21,8 +21,11 @@ const MIN_WINDOW = { usual: MAX_PIPELINED, impatient: 16 };
 const WAIT_MS = { max: 1_000, min: 30, doubling: 10_000 };
 /** If this many queues fail in the same period, the node is the cause, and not their callers. */
 const CROWD = 10;
-/** The age at which a backlog of connections is closed in a reconnect storm. */
-const STALE_BACKLOG_MS = 200;
+/**
+ * A reconnect storm begins when a backlog of connections is stale, with so many losses per accepted connection. It lasts for a
+ * while, because closing the backlog hides its signs.
+ */
+const STORM = { staleBacklogMs: 200, lostShare: 1 / 4, lastsMs: 1_000 };
 /** A request with more operations than this is bulk work. */
 export const MAX_SINGLE_COST = 64;
 
@@ -130,15 +133,16 @@ export class Gate {
   /** The part of the window that impatient queues may fill. Only its minimum differs. */
   #impatientWindow = MIN_WINDOW.usual;
   #travelMs = 0;
-  /** Whether most new connections replace those of lost requests. */
-  #isReconnectStorm = false;
+  /** The losses since about when the backlog of connections began, and how many had been accepted before that. */
+  #backlog = { lost: 0, acceptedBefore: 0 };
+  #stormEndsAt = 0;
   readonly #commonWait = new CommonWait();
   /** In operations. */
   #running = 0;
   #runningImpatient = 0;
   /** In requests. */
   #waiting = 0;
-  #period = { start: 0, finished: 0, peak: 0, parked: 0, lost: 0, accepted: 0 };
+  #period = { start: 0, finished: 0, peak: 0, parked: 0 };
   readonly #queues = new WeakMap<Holder, Partial<Record<QueueKind, Queue>>>();
   /** The queues that aren't empty. The first has the next turn. */
   readonly #rotation: Queue[] = [];
@@ -208,7 +212,7 @@ export class Gate {
 
   #adjust(now: number, { isCpuBound, travelMs, parked }: Conditions): void {
     const { accepts } = this.#options;
-    const { start, finished, peak, lost, accepted } = this.#period;
+    const { start, finished, peak } = this.#period;
     // Connections that wait to be accepted can't even get a 503 until the node has time for them.
     const isAccepting = accepts.backlogAge() >= PERIOD_MS;
     const measured = isAccepting ? 0 : (finished * (TARGET_MS + travelMs)) / (now - start);
@@ -221,15 +225,8 @@ export class Gate {
     this.#impatientWindow = adjusted(this.#impatientWindow, MIN_WINDOW.impatient);
     this.#commonWait.endPeriod(now);
     this.#travelMs = travelMs;
-    this.#isReconnectStorm = lost > (accepts.count() - accepted) / 2;
-    this.#period = {
-      start: now,
-      finished: 0,
-      peak: this.#running,
-      parked,
-      lost: 0,
-      accepted: accepts.count(),
-    };
+    if (!isAccepting) this.#backlog = { lost: 0, acceptedBefore: accepts.count() };
+    this.#period = { start: now, finished: 0, peak: this.#running, parked };
   }
 
   #expires({ queue, since, caller }: Ticket, now: number): boolean {
@@ -243,12 +240,20 @@ export class Gate {
   /** A request has waited in vain, which is what tells an overload from a burst, a pause or a cold start. */
   #lose(queue: Queue): void {
     const now = this.#options.now();
+    this.#detectStorm(now);
     // Callers that still leave must be waiting to be accepted. Each comes back on a new connection, behind the dead ones.
-    if (this.#isReconnectStorm && this.#waitOf(queue, now) < 2 * WAIT_MS.min)
-      this.#options.accepts.drop(STALE_BACKLOG_MS);
-    this.#period.lost += 1;
+    if (now < this.#stormEndsAt && this.#waitOf(queue, now) < 2 * WAIT_MS.min)
+      this.#options.accepts.drop(STORM.staleBacklogMs);
     queue.wait.noteFailure(now, 1);
     this.#commonWait.noteLost(queue);
+  }
+
+  /** Call this for each loss. The backlog has the connections of all tokens, so a few hang-ups in a burst must not get it closed. */
+  #detectStorm(now: number): void {
+    const { accepts } = this.#options;
+    this.#backlog.lost += 1;
+    const isWasted = this.#backlog.lost > STORM.lostShare * (accepts.count() - this.#backlog.acceptedBefore);
+    if (isWasted && accepts.backlogAge() >= STORM.staleBacklogMs) this.#stormEndsAt = now + STORM.lastsMs;
   }
 
   #waitOf(queue: Queue, now: number): number {
