@@ -25,7 +25,7 @@ const CROWD = 10;
  * A reconnect storm begins when a backlog of connections is stale, with so many losses per accepted connection. It lasts for a
  * while, because closing the backlog hides its signs.
  */
-const STORM = { staleBacklogMs: 200, lostShare: 1 / 4, lastsMs: 1_000 };
+const STORM = { staleBacklogMs: 200, lostShare: 1 / 10, lastsMs: 1_000 };
 /** A request with more operations than this is bulk work. */
 export const MAX_SINGLE_COST = 64;
 
