@@ -23,6 +23,9 @@ export const THRESHOLDS = {
   QuorateCommitLag: 60,
 } as const;
 
+/** The fraction of `--max-keys` from which a node rejects the new keys of tokens without `assign`, as in src/service/auth/access.ts. */
+const UNRESERVED_KEYS = 0.99;
+
 /** A large cluster can have hundreds of broken links. */
 const MAX_NAMED_LINKS = 10;
 
@@ -171,13 +174,14 @@ function fullDisks(view: View): Finding | null {
 }
 
 function tooManyKeys(view: View): Finding | null {
-  // The leader's limit decides. But purging can keep it just below that, while most new keys are rejected.
-  const isFull = nodesWhere(view, ({ isLeader, keys }) => isLeader && keys.stored >= keys.max).length > 0;
+  // Purging can keep a node just below the limit, while most new keys are rejected.
+  const isFull = nodesWhere(view, ({ keys }) => keys.stored >= UNRESERVED_KEYS * keys.max).length > 0;
   if (!isFull && recently(view, 'failed', 'too-many-keys') === null) return null;
   return {
     severity: 'critical',
     headline: 'Writes with new idempotency keys or holds are failing',
-    detail: 'The cluster stores as many as --max-keys allows. Retries and writes without a key still work.',
+    detail:
+      'The cluster has reached --max-keys, or its last 1%, which tokens without assign cannot use. Retries and writes without a key still work.',
     advice: `Raise --max-keys with a rolling restart. ${see('Too many keys')}`,
   };
 }

@@ -5,6 +5,7 @@ import { mergeHistories } from '../../dashboard/history.ts';
 import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
 import { LOW_DISK_SPACE_BYTES } from '../../src/app/node/health.ts';
 import { statusOf } from '../../src/protocols/http/routes/status.ts';
+import { UNRESERVED_KEYS } from '../../src/service/auth/access.ts';
 import type { FailureCause } from '../../src/service/statistics/failures.ts';
 import { Metrics } from '../../src/service/statistics/metrics.ts';
 import { TestService } from '../app/node/test-service.ts';
@@ -191,6 +192,12 @@ test('what makes writes fail comes first, and nothing then says that they are be
     [{}, noTime, /^warning: Writes with limits .* node 2 has no cluster time/],
     [{}, { disk: status(2, [], full).disk }, /^critical: Writes that need space .* node 2 has a full disk/],
     [{}, { isLeader: true, keys: { stored: 9, max: 9 } }, /^critical: Writes with new idempotency keys/],
+    // Tokens without `assign` are rejected from here on, so such a cluster never reaches its limit.
+    [
+      {},
+      { keys: { stored: UNRESERVED_KEYS * 200, max: 200 } },
+      /^critical: Writes with new idempotency keys/,
+    ],
     [afterFailure('too-many-keys'), noTime, /^critical: Writes with new idempotency keys/],
     [{ ready: false, restore: { complete: false } }, {}, /^critical: All requests .* restore/],
     [{}, afterFailure('plan-unknown'), /^warning: .* whose plan .* 10 seconds, 3 writes at node 2 failed/],

@@ -13,7 +13,7 @@ import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { type Allowance, Charges, CreationAllowances } from './allowances.ts';
 
 /** The fraction of --max-keys beyond which only tokens that may change plans get new keys, so that they can still correct a customer's usage. */
-const UNRESERVED_KEYS = 0.99;
+export const UNRESERVED_KEYS = 0.99;
 
 export interface Permissions extends Allowance {
   /** Prefixes of the counters that the client may read. The empty prefix matches all names. */
