@@ -7,9 +7,12 @@ export type ClusterVersion = number;
 /** The lowest version that this node runs at, and the one at which a new cluster starts. */
 export const OLDEST_VERSION: ClusterVersion = 17;
 /** The release that introduced each version, from the oldest on. */
-const RELEASES = ['2.0'];
+const RELEASES = ['2.0', '2.1'];
 /** The highest version that this node supports. */
 export const LATEST_VERSION: ClusterVersion = OLDEST_VERSION + RELEASES.length - 1;
+
+/** The version from which nodes may use the formats and rules of 2.1. */
+export const VERSION_2_1: ClusterVersion = OLDEST_VERSION + RELEASES.indexOf('2.1');
 
 export function releaseOf(version: ClusterVersion): string {
   return version < OLDEST_VERSION ? '1.x' : (RELEASES[version - OLDEST_VERSION] ?? 'a later release');
