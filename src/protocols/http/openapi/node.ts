@@ -175,7 +175,7 @@ const TIMES_EXAMPLE = BOUNDS.map(() => 0);
 const STATUS = {
   node: '10.0.0.1',
   version: BUILD.release,
-  clusterVersion: '2.0',
+  clusterVersion: '2.1',
   policies: null,
   policiesRejected: false,
   tokensRejected: false,
