@@ -145,12 +145,13 @@ async function flipped(t: ExecutionContext, file: string, at: number, bit: numbe
   return directory;
 }
 
-/** A copy of the store in which each key `name` in a leaf reads `to`. */
+/** A copy of the store in which each record `name` in a leaf reads `to`. */
 async function renamed(t: ExecutionContext, name: string, to: string): Promise<string> {
   const directory = await temporaryDirectory(t);
   cpSync(template, directory, { recursive: true });
   const bytes = readFileSync(join(directory, 'quorate.mdb'));
-  for (const { start, end } of SPANS.names)
+  // A witness has four bytes, and stays intact.
+  for (const { start, end } of SPANS.names.filter(({ start }) => bytes.readUInt32LE(start - 8) !== 4))
     if (bytes.toString('latin1', start, end).replace(/\0$/, '') === name) bytes.write(to, start, 'latin1');
   writeFileSync(join(directory, 'quorate.mdb'), bytes);
   return directory;

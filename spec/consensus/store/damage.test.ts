@@ -16,7 +16,7 @@ import { INITIAL_SHARED_STATE } from '../../../src/consensus/store/store.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { slowTest } from '../../extent.ts';
 import { run } from './programs/child.ts';
-import { chosen, counterWrite, persist, vote, writeOf } from './samples.ts';
+import { chosen, counterWrite, persist, sharedAt, vote, writeOf } from './samples.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
 
 const PAGE = 4_096;
@@ -39,7 +39,8 @@ async function createStore(directory: string): Promise<void> {
       const total = at % 100 === 0 ? 10n ** 6_000n : BigInt(at);
       return counterWrite(`c${at}`, chosen(round, total));
     });
-    await persist(store, writeOf(...counters));
+    // This raises the store's format, so a start no longer reads every record.
+    await persist(store, { ...writeOf(...counters), shared: sharedAt(round) });
   }
   // The small record fits into freed pages, so the file ends with the overflow pages of the large one.
   await persist(store, writeOf(counterWrite('c1', chosen(2, 1n))));

@@ -12,7 +12,7 @@ import type { StateMachine } from '../register/machine.ts';
 import type { NodeRecord } from './codec.ts';
 import { Contents } from './contents.ts';
 import { LEAVES_AT_STARTUP, LEAVES_AT_STARTUP_MS, verifyDataFile } from './data-file.ts';
-import { type Database, openDatabase } from './database.ts';
+import { type Database, type DatabaseOptions, openDatabase } from './database.ts';
 import { assertFreeSpace, freeBytes } from './directory.ts';
 import { StoreError, withoutManifest } from './errors.ts';
 import { freeListDamage } from './free-list.ts';
@@ -31,6 +31,7 @@ import type { OnDamage } from './lmdb-format.ts';
 import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { MIN_ROWS_PER_TRANSACTION } from './space.ts';
 import type { Durability } from './store.ts';
+import { buildWitnesses, hasWitnesses } from './witnesses.ts';
 
 export interface OpenedStore {
   readonly contents: Contents;
@@ -66,9 +67,12 @@ export async function openDataDirectory(
   const damage = freeListDamage(file, verifyDataFile(file, { maxLeaves: LEAVES_AT_STARTUP, deadline }));
   if (damage !== null) throw damage;
   endPhase('verify');
-  const database = await openWithSpaceCheck(file, durability, onDamage);
+  const isWitnessed = hasWitnesses(manifest.format, before);
+  const witnesses = isWitnessed ? 'required' : 'created';
+  const database = await openWithSpaceCheck(file, durability, { onDamage, witnesses });
   let journal: Journal | null = null;
   try {
+    if (!isWitnessed) await buildWitnesses(file, database);
     const location = { directory, identity, durability, bytes: journalBytes };
     const contents = new Contents(database, machine);
     const generation = firstGeneration(file, contents, identity);
@@ -90,7 +94,7 @@ export async function openDataDirectory(
     const last = contents.node() as NodeRecord;
     // After a power failure, the journal may lack the latest incarnation, so the one in the manifest is considered too.
     const node = { ...last, incarnation: Math.max(last.incarnation, before.incarnation) + 1 };
-    const identification = { ...before, incarnation: node.incarnation };
+    const identification = { ...before, incarnation: node.incarnation, hasWitnesses: true };
     await manifest.write(identification);
     const transaction = contents.prepare({ counters: [], allPending: [], shared: null }, node);
     await journal.append(transaction.bytes);
@@ -175,10 +179,10 @@ async function create(
 async function openWithSpaceCheck(
   file: string,
   durability: Durability,
-  onDamage?: OnDamage,
+  options?: DatabaseOptions,
 ): Promise<Database> {
   if (!existsSync(`${file}-lock`)) await assertFreeSpace(dirname(file));
-  return openDatabase(file, durability, { onDamage });
+  return openDatabase(file, durability, options);
 }
 
 /** Rejects if the file system of `directory` cannot hold a store. Leaves no files behind. */

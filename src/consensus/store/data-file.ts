@@ -68,7 +68,7 @@ interface PageReader {
 }
 
 /**
- * A starting node reads this many leaves, about 400,000 counters' worth. Reading all leaves of a large file would
+ * A starting node reads this many leaves, about 250,000 counters' worth. Reading all leaves of a large file would
  * delay startup by seconds. LMDB rejects a leaf of the wrong kind by itself, and records have checksums.
  */
 export const LEAVES_AT_STARTUP = 8_192;

@@ -5,12 +5,14 @@
 import { existsSync } from 'node:fs';
 import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../../base/runtime/ulimit.ts';
+import { CommitCounter } from './commit-counter.ts';
 import { DueIndex } from './due-index.ts';
 import { StoreError } from './errors.ts';
 import type { OnDamage } from './lmdb-format.ts';
 import { assertOpenable } from './preflight.ts';
 import { type Durability, MAX_ENTRY_KEY_BYTES } from './store.ts';
 import { Table } from './table.ts';
+import type { TableOptions } from './verified-records.ts';
 import { Writer } from './writer.ts';
 
 export type Database = Readonly<ReturnType<typeof openDatabase>>;
@@ -22,16 +24,17 @@ export type Database = Readonly<ReturnType<typeof openDatabase>>;
  */
 const MAP_BYTES = 2 ** 34;
 
-interface DatabaseOptions {
+export interface DatabaseOptions {
   /** Opens the file read-only through this symlink, so that LMDB puts its lock file next to the link. */
   readonly readOnlyLink?: string | null;
   readonly onDamage?: OnDamage | undefined;
+  readonly witnesses?: TableOptions['witnesses'];
 }
 
 export function openDatabase(
   file: string,
   durability: Durability,
-  { readOnlyLink = null, onDamage }: DatabaseOptions = {},
+  { readOnlyLink = null, onDamage, witnesses = 'required' }: DatabaseOptions = {},
 ) {
   // If a table's name is damaged, an empty table must not take its place.
   const isNew = !existsSync(file);
@@ -42,6 +45,8 @@ export function openDatabase(
     // With overlappingSync, a transaction resolves before it is on disk, and the journal would reuse a file too early.
     const options = {
       encoding,
+      // Six tables, and the witnesses of each.
+      maxDbs: 12,
       readOnly: readOnlyLink !== null,
       overlappingSync: false,
       // Otherwise a failed write also rejects a promise that no caller can catch.
@@ -52,21 +57,30 @@ export function openDatabase(
       ...(isAddressSpaceLimited() ? {} : { mapSize: MAP_BYTES }),
     } as const;
     root = open<Buffer, Key>(readOnlyLink ?? file, { ...options });
-    const writer = new Writer(root, file, options, onDamage);
+    const tableOptions = { create: isNew, witnesses, beforeRead: () => commits.verify() };
     const tableOf = (name: string, maxKeyBytes?: number) =>
-      new Table({ file, name, onDamage }, root as RootDatabase, isNew, maxKeyBytes);
+      new Table({ file, name, onDamage }, root as RootDatabase, tableOptions, maxKeyBytes);
     const registers = tableOf('registers');
     const entries = tableOf('entries', MAX_ENTRY_KEY_BYTES);
+    const allPending = tableOf('allPending');
+    const meta = tableOf('meta');
+    const commits: CommitCounter = new CommitCounter({ file, onDamage }, root, { witnesses });
+    const writer = new Writer(root, file, options, commits, onDamage);
+    const dueIndex = new DueIndex(root, writer, 'due', registers, tableOptions);
+    const dueEntries = new DueIndex(root, writer, 'dueEntries', entries, tableOptions);
     return {
       root,
       writer,
+      commits,
       registers,
-      dueIndex: new DueIndex(root, writer, 'due', registers, isNew),
+      dueIndex,
       entries,
-      dueEntries: new DueIndex(root, writer, 'dueEntries', entries, isNew),
-      allPending: tableOf('allPending'),
-      /** A few records with fixed keys, which contents.ts defines. */
-      meta: tableOf('meta'),
+      dueEntries,
+      allPending,
+      /** A few records with fixed keys, which contents.ts and commit-counter.ts define. */
+      meta,
+      /** What LMDB has of each. */
+      tables: [meta, allPending, registers, entries, dueIndex, dueEntries].map(({ stored }) => stored),
     };
   } catch (cause) {
     void root?.close();

@@ -7,13 +7,13 @@
  * Those changes bypass the journal. That is safe because they depend only on durable records, and because the writer
  * applies them in the order they were decided, and before any later generation's checkpoint.
  */
-import type { Database, Key, RootDatabase } from 'lmdb';
+import type { RootDatabase } from 'lmdb';
 import { type Decoder, decodeDueTime, dueTimes, NEVER } from './codec.ts';
-import { StoreError } from './errors.ts';
-import { type DueKey, entryKeys, unreadable } from './lmdb-format.ts';
+import { type DueKey, dueKeyOf, dueKeyText, INDEX_TABLE } from './lmdb-format.ts';
 import type { Memtable } from './memtable.ts';
 import { NameMap } from './name-map.ts';
 import type { Table } from './table.ts';
+import { type TableOptions, VerifiedRecords } from './verified-records.ts';
 import type { Timed, Writer } from './writer.ts';
 import type { Move, Writes } from './writer.worker.ts';
 
@@ -155,7 +155,8 @@ export class DueIndex {
   readonly #name: string;
   readonly #table: Table;
   readonly #writer: Writer;
-  readonly #database: Database<Buffer, Key>;
+  /** The entries in LMDB. One that went missing would keep its record from ever being purged. */
+  readonly stored: VerifiedRecords;
   #current: Unindexed;
   /** Null once it is checkpointed. */
   #previous: Unindexed | null = null;
@@ -174,13 +175,12 @@ export class DueIndex {
   readonly #moves: Move[] = [];
   readonly #inFlight = new Set<Promise<unknown>>();
 
-  constructor(root: RootDatabase, writer: Writer, name: string, table: Table, create: boolean) {
+  constructor(root: RootDatabase, writer: Writer, name: string, table: Table, options: TableOptions) {
     this.#writer = writer;
     this.#name = name;
     this.#table = table;
-    const options = { name, keyEncoder: entryKeys, encoding: 'binary', create } as const;
-    this.#database = root.openDB(options);
-    if (this.#database === undefined) throw new StoreError(`table ${name} is missing`);
+    const { file, onDamage } = table;
+    this.stored = new VerifiedRecords({ file, name, onDamage }, root, { ...options, format: INDEX_TABLE });
     this.#current = new Unindexed(table.current);
   }
 
@@ -223,10 +223,6 @@ export class DueIndex {
   checkpoint(): Writes {
     const { memtable, times } = this.#previous as Unindexed;
     return { kind: 'index', table: this.#name, image: memtable.image, times };
-  }
-
-  stats(): object {
-    return this.#database.getStats();
   }
 
   checkpointed(): void {
@@ -299,12 +295,7 @@ export class DueIndex {
 
   /** The entries after `#last`. */
   *#entries(): Generator<DueKey, void> {
-    try {
-      const range = { start: this.#last ?? [0, ''], exclusiveStart: true };
-      yield* this.#database.getKeys(range) as Iterable<DueKey>;
-    } catch (cause) {
-      throw unreadable(this.#table, this.#name, cause);
-    }
+    for (const { key } of this.stored.after(this.#last && dueKeyText(...this.#last))) yield dueKeyOf(key);
   }
 
   /** Plans to replace each entry that doesn't match its record's due time. */

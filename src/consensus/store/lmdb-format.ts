@@ -9,7 +9,7 @@ export function inodesOf(file: string): string {
 }
 
 /** Names are ordered by their UTF-8 bytes. With `keyEncoding: 'binary'`, lmdb-js would allocate a Buffer for each. */
-export const nameKeys = {
+const nameKeys = {
   writeKey(name: string, to: Buffer, start: number): number {
     // A RangeError makes lmdb-js retry with a new buffer, as with its own encoders.
     if (start + 3 * name.length > to.length) throw new RangeError('the key does not fit');
@@ -24,22 +24,50 @@ export const nameKeys = {
   readKey: (from: Buffer, start: number, end: number): string => from.toString('utf8', start, end),
 };
 
-/** The key of a due index. */
+/** An entry of a due index. The time is a safe integer. */
 export type DueKey = [time: number, counter: string];
 
-const TIME_BYTES = 8;
+const [TIME_BYTES, TIME_DIGITS] = [8, 16];
+
+/** An entry as text that sorts in the same way, so that an index is read like any other table. */
+export const dueKeyText = (time: number, name: string) =>
+  `${String(time).padStart(TIME_DIGITS, '0')} ${name}`;
+
+export const dueKeyOf = (text: string): DueKey => [
+  Number(text.slice(0, TIME_DIGITS)),
+  text.slice(TIME_DIGITS + 1),
+];
 
 /** Positive doubles in big-endian order sort like their bytes. */
-export const entryKeys = {
-  writeKey: ([time, counter]: DueKey, to: Buffer, start: number) =>
-    nameKeys.writeKey(counter, to, to.writeDoubleBE(time, start)),
-  readKey: (from: Buffer, start: number, end: number): DueKey => [
-    from.readDoubleBE(start),
-    nameKeys.readKey(from, start + TIME_BYTES, end),
-  ],
+const dueKeys: typeof nameKeys = {
+  writeKey(text, to, start) {
+    const [time, name] = dueKeyOf(text);
+    return nameKeys.writeKey(name, to, to.writeDoubleBE(time, start));
+  },
+  readKey: (from, start, end) =>
+    dueKeyText(from.readDoubleBE(start), nameKeys.readKey(from, start + TIME_BYTES, end)),
 };
 
-const CHECKSUM_BYTES = 4;
+export interface TableFormat {
+  readonly keys: typeof nameKeys;
+  /** Verifies a record and returns its content, which is valid until the next call. */
+  contentOf(table: TableLocation, key: string, record: Buffer): Buffer;
+}
+
+export const RECORD_TABLE: TableFormat = { keys: nameKeys, contentOf };
+
+/** The record of every entry of a due index. */
+export const NO_VALUE = Buffer.alloc(0);
+
+export const INDEX_TABLE: TableFormat = {
+  keys: dueKeys,
+  contentOf(table, key, record) {
+    if (record.length > 0) throw damaged(table, key, 'it is too long');
+    return NO_VALUE;
+  },
+};
+
+export const CHECKSUM_BYTES = 4;
 
 /** Identifies a table in checksums and error messages. */
 export interface TableLocation {
@@ -66,10 +94,7 @@ export function encodeRecord(
   return record;
 }
 
-/**
- * Verifies an LMDB record and returns its content, which is valid until the next call. The checksum covers the key, so
- * a record found under the wrong key counts as damaged.
- */
+/** The checksum covers the key, so a record found under the wrong key counts as damaged. */
 export function contentOf(table: TableLocation, key: string, record: Buffer): Buffer {
   if (record.length <= CHECKSUM_BYTES) throw damaged(table, key, 'it is too short');
   const content = sliceOf(record, CHECKSUM_BYTES, record.length);
@@ -97,10 +122,16 @@ export function damaged(table: TableLocation, key: string, what: string, options
  * from the operating system, such as ENOMEM, which say nothing about the data.
  */
 export function unreadable(table: TableLocation, key: string, cause: unknown): CorruptStoreError {
-  const { code } = cause as { readonly code?: unknown };
-  const isDamage = typeof code === 'number' && code < 0;
+  const { code, message } = cause as { readonly code?: unknown; readonly message?: unknown };
+  // lmdb-js checks the length of a key that it reads by itself, and gives that error no code.
+  const isDamage = typeof code === 'number' ? code < 0 : String(message).startsWith('Invalid key size');
   const location = isDamage ? table : { file: table.file, name: table.name };
   return damaged(location, key, 'LMDB cannot read it', { cause });
+}
+
+/** MDB_PAGE_NOTFOUND and MDB_CORRUPTED. A write can also fail with other codes of LMDB's, for lack of resources. */
+export function isCorruption(error: unknown): boolean {
+  return [-30_797, -30_796].includes((error as { readonly code?: number }).code ?? 0);
 }
 
 /** One reusable buffer for each common record length. */

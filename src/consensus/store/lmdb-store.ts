@@ -206,10 +206,11 @@ class LmdbStore implements ScrubbedStore {
     this.#directory = directory;
     this.#contents = opened.contents;
     this.#journal = opened.journal;
-    const { meta, allPending, registers, entries } = opened.contents.database;
+    const { meta, allPending, registers, entries, dueIndex, dueEntries } = opened.contents.database;
     this.scrubber = new Scrubber(
-      [meta, allPending, registers, entries],
-      () => this.size() + this.entryCount(),
+      [meta, allPending, registers, entries, dueIndex, dueEntries],
+      // Each record may have an entry in a due index.
+      () => 2 * (this.size() + this.entryCount()),
     );
     this.#watchdog = new Watchdog(
       watchdog,

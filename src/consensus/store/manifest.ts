@@ -37,6 +37,8 @@ const schema = z.object({
   rejection: z.object({ by: z.string(), reason: z.string(), isOldCopy: z.boolean().optional() }).nullable(),
   /** The first damage that a reader has found. The store then never opens again, except to be checked or exported. */
   damage: z.string().optional(),
+  /** Set once the witnesses are built. Below the format of 2.1, that may be out of date (see witnesses.ts). */
+  hasWitnesses: z.boolean().optional(),
 });
 
 export type Identification = z.infer<typeof schema>;

@@ -12,7 +12,7 @@ import type { EntryRow } from '../register/recent-entries.ts';
 import { pendingRecords } from './codec.ts';
 import { Contents, rowOf } from './contents.ts';
 import { firstGeneration, restore } from './data-directory.ts';
-import { verifyDataFile } from './data-file.ts';
+import { corruption, verifyDataFile } from './data-file.ts';
 import { openDatabase } from './database.ts';
 import { assertFreeSpace } from './directory.ts';
 import {
@@ -30,6 +30,7 @@ import { DATA_FILE } from './lmdb-store.ts';
 import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { takeSnapshot } from './snapshot.ts';
 import type { Snapshot } from './store.ts';
+import { hasWitnesses } from './witnesses.ts';
 
 /** LMDB's lock file goes here if possible, so that a store on a full disk can still be read. */
 const TMPFS = '/dev/shm';
@@ -66,8 +67,15 @@ async function openReadOnly(machine: StateMachine, path: string, onDamage: OnDam
     const lockDirectory = await mkdtemp(join(parent, 'quorate-read-'));
     opened.defer(() => rm(lockDirectory, { recursive: true }));
     await symlink(file, join(lockDirectory, DATA_FILE));
-    const database = openDatabase(file, 'process', { readOnlyLink: join(lockDirectory, DATA_FILE) });
+    const isWitnessed = hasWitnesses(format, identification);
+    const database = openDatabase(file, 'process', {
+      readOnlyLink: join(lockDirectory, DATA_FILE),
+      witnesses: isWitnessed ? 'optional' : 'ignored',
+    });
     opened.defer(() => database.root.close());
+    for (const { name, witnesses } of database.tables)
+      if (isWitnessed && witnesses === null)
+        onDamage(corruption(file, `the witnesses of ${name} are missing`));
     const contents = new Contents(database, machine);
     const generation = firstGeneration(file, contents, identity);
     const journal = { directory, identity, durability: 'process', bytes: JOURNAL_BYTES } as const;
@@ -198,10 +206,9 @@ function scan(contents: Contents, onDamage: OnDamage): Omit<StoreContents, 'form
   };
 }
 
-/** A scan doesn't pass through the branch pages. */
-function lookUpAll({ database: { meta, registers, entries, allPending } }: Contents): void {
-  for (const { stored } of [meta, registers, entries, allPending])
-    for (const { key } of stored.after(null)) stored.get(key);
+/** A scan doesn't pass through the branch pages. This also covers the tables that `scan` leaves out. */
+function lookUpAll({ database }: Contents): void {
+  for (const table of database.tables) for (const { key } of table.after(null)) table.get(key);
 }
 
 async function lastWritten(directory: string): Promise<Date | null> {

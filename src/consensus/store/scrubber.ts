@@ -2,7 +2,9 @@
  * Reads every record of the data file twice a day, so that damage is found while the other nodes' copies are still good. Compare
  * TigerBeetle's grid_scrubber.zig. Each step is a read transaction of its own, so it keeps no pages from being reused.
  */
-import type { Table } from './table.ts';
+import type { VerifiedRecords } from './verified-records.ts';
+
+type Table = { readonly stored: VerifiedRecords };
 
 export const SCRUB_INTERVAL_MS = 100;
 /** A pass begins this long after the previous one began, and is paced to take at most half of that. */

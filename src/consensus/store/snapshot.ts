@@ -14,7 +14,8 @@ export interface AbortableSnapshot extends Snapshot {
 
 /** A damaged record is passed to `onDamage`, and skipped unless that throws. */
 export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) => void): AbortableSnapshot {
-  const { root, registers, allPending, entries } = contents.database;
+  const { root, commits, registers, allPending, entries } = contents.database;
+  unlessDamaged(commits.verify, onDamage);
   const transaction = root.useReadTransaction();
   const pins = new DisposableStack();
   const frozen = {

@@ -16,12 +16,12 @@ const MIB = 1_048_576;
 /** `share` is of all the space that the store could use. It must get `recovered` times the reserve back to accept rows again. */
 const RESERVE = { share: 0.2, min: 16 * MIB, max: 128 * MIB, recovered: 1.125 };
 
-/** Two generations can await their checkpoints, and with its index, a row takes up to four times its journal bytes in LMDB. */
-const SPACE_PER_JOURNAL_BYTE = 20;
+/** Two generations can await their checkpoints, and with its index and their witnesses, a row takes up to eight times its journal bytes in LMDB. */
+const SPACE_PER_JOURNAL_BYTE = 40;
 
-/** A row may dirty a leaf and a branch, and about ten transactions can be in flight or have pages that aren't reusable yet. */
-const PAGES_PER_ROW = 32;
-export const MIN_ROWS_PER_TRANSACTION = 64;
+/** A row and its witness may each dirty a leaf and a branch, and about ten transactions can be in flight or have pages that aren't reusable yet. */
+const PAGES_PER_ROW = 64;
+export const MIN_ROWS_PER_TRANSACTION = 32;
 
 /** Even on a large disk, a snapshot may pin only a multiple of the data, because the file never shrinks. */
 const PINNED = { perLiveByte: 2, min: 64 * MIB };
@@ -45,10 +45,10 @@ interface TableStats {
 }
 
 /** Reads only the tables' headers. */
-export function pagesOf({ meta, registers, dueIndex, entries, dueEntries, allPending }: Database): Pages {
-  const tables = [meta, registers, dueIndex, entries, dueEntries, allPending].map(
-    (one) => one.stats() as TableStats,
-  );
+export function pagesOf(database: Database): Pages {
+  const tables = database.tables
+    .flatMap((table) => [table.database, table.witnesses ?? []].flat())
+    .map((table) => table.getStats() as TableStats);
   const { pageSize, lastPageNumber, free } = tables[0] as TableStats;
   const live = [free, ...tables].reduce(
     (sum, one) => sum + one.treeBranchPageCount + one.treeLeafPageCount + one.overflowPages,

@@ -11,7 +11,7 @@ import { encodeRecord, type OnDamage, type TableLocation } from './lmdb-format.t
 import { EncodedKey, Memtable, type RecordAt } from './memtable.ts';
 import { PageFaults } from './page-faults.ts';
 import { assertValidName } from './store.ts';
-import { type StoredRecord, VerifiedRecords } from './verified-records.ts';
+import { type StoredRecord, type TableOptions, VerifiedRecords } from './verified-records.ts';
 import type { Writes } from './writer.worker.ts';
 
 /** The keys that follow `after`; null starts at the first key. */
@@ -65,12 +65,12 @@ export class Table {
   /** Whether LMDB had no records after the last checkpoint, as is usual for pending increments. */
   #wasEmpty = false;
 
-  constructor(location: TableLocation, root: RootDatabase, create: boolean, maxKeyBytes?: number) {
+  constructor(location: TableLocation, root: RootDatabase, options: TableOptions, maxKeyBytes?: number) {
     this.#maxKeyBytes = maxKeyBytes;
     this.file = location.file;
     this.name = location.name;
     this.onDamage = location.onDamage;
-    this.stored = new VerifiedRecords(location, root, create);
+    this.stored = new VerifiedRecords(location, root, options);
   }
 
   /** Starts a generation. `previous` is dropped, so it must have been checkpointed. */
@@ -102,18 +102,14 @@ export class Table {
 
   /** Writes to the main thread's current transaction. A memtable that has `key` still shadows it. */
   putDirectly(key: string, bytes: Buffer): void {
-    this.stored.database.putSync(key, encodeRecord(this, key, bytes, 0, bytes.length));
+    this.stored.put(key, encodeRecord(this, key, bytes, 0, bytes.length));
   }
 
   /** Call this once LMDB has everything in `previous`. */
   checkpointed(): void {
     this.#isCheckpointed = true;
-    const { entryCount }: { entryCount?: number } = this.stats();
-    this.#wasEmpty = entryCount === 0;
-  }
-
-  stats(): object {
-    return this.stored.database.getStats();
+    const [first] = this.stored.after(null);
+    this.#wasEmpty = first === undefined;
   }
 
   read<V>(key: string, decoder: Decoder<V>): V | null {
@@ -150,7 +146,9 @@ export class Table {
 
   /** Reads the pages of `keys` into the page cache, on a thread of libuv's pool. */
   async prefetch(keys: readonly string[]): Promise<void> {
-    await this.stored.database.prefetch(keys.filter((key) => !this.isRecent(key)));
+    const stored = keys.filter((key) => !this.isRecent(key));
+    await this.stored.database.prefetch(stored);
+    await this.stored.witnesses?.prefetch(stored);
   }
 
   /** Reads only LMDB, so the memtables must not have `key`. */
@@ -188,6 +186,7 @@ export class Table {
 
   /** The table as it is now, regardless of later writes. `transaction` must have begun in the same turn. */
   freeze(transaction: Transaction, onClose: DisposableStack): TableView {
+    this.stored.pin(transaction);
     const { current, previous } = this.#view;
     for (const memtable of [current, previous]) {
       memtable?.pin();
@@ -200,21 +199,14 @@ export class Table {
     return { current: this.current, previous: this.#isCheckpointed ? null : this.previous };
   }
 
-  /** Yields all intact records in key order, and passes an error to `report` for each damaged one. */
+  /** Yields all readable records in key order, and passes an error to `report` for each one that is damaged, missing or may be stale. */
   *intact<V>(
     decoder: Decoder<V>,
     report: (error: CorruptStoreError) => void,
     view = this.#view,
     after: string | null = null,
   ): Generator<[string, V], void> {
-    // Copy the records, because the caller may read others in the meantime.
-    const copies = Iterator.from(this.stored.after(after, view.transaction, report)).map(
-      ({ key, content }) => ({
-        key,
-        content: Buffer.copyBytesFrom(content, 0, content.length),
-      }),
-    );
-    for (const found of overlay(view, copies, after)) {
+    for (const found of overlay(view, this.stored.readable(after, view.transaction, report), after)) {
       const value = isTombstone(found) ? null : unlessDamaged(() => this.#decode(found, decoder), report);
       if (value !== null) yield [found.key, value];
     }

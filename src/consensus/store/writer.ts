@@ -1,13 +1,14 @@
 /** Runs LMDB's write transactions on a worker thread (writer.worker.ts), one at a time and in the order they were issued. */
 import { Worker } from 'node:worker_threads';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
+import type { CommitCounter } from './commit-counter.ts';
 import { CorruptStoreError } from './errors.ts';
 import { inodesOf, type OnDamage } from './lmdb-format.ts';
 import type { Committed, Reply, WriterRequest, WriterTarget, Writes } from './writer.worker.ts';
 
 const WORKER = new URL('./writer.worker.ts', import.meta.url);
 
-/** Each row may dirty a page, and a journal flush may have to wait until the disk has written all of them. */
+/** Each row may dirty two pages, and a journal flush may have to wait until the disk has written all of them. */
 export const ROWS_PER_TRANSACTION = 1_024;
 /** A checkpoint gets one transaction per turn of the event loop, in which a saturated node can write more rows than that. */
 export const ROWS_WHEN_BEHIND = 4 * ROWS_PER_TRANSACTION;
@@ -87,6 +88,7 @@ export class Writer {
   written = 0;
   readonly target: WriterTarget;
   readonly #root: RootDatabase;
+  readonly #commits: CommitCounter;
   readonly #onDamage: OnDamage | undefined;
   /** Null until it is needed, because many stores never fill a journal file. */
   #thread: Promise<WriterThread> | null = null;
@@ -94,7 +96,14 @@ export class Writer {
   #released = Promise.resolve();
 
   /** `root` is the main thread's handle, which was opened with `file` and `options`. */
-  constructor(root: RootDatabase, file: string, options: RootDatabaseOptions, onDamage?: OnDamage) {
+  constructor(
+    root: RootDatabase,
+    file: string,
+    options: RootDatabaseOptions,
+    commits: CommitCounter,
+    onDamage?: OnDamage,
+  ) {
+    this.#commits = commits;
     this.#onDamage = onDamage;
     this.#root = root;
     this.target = { file, options, inodes: inodesOf(file) };
@@ -116,13 +125,14 @@ export class Writer {
   async commit(writes: Writes): Promise<Committed> {
     const request = { target: this.target, writes, limit: this.rowsPerCopy };
     const committed = await this.#start()
-      .then((thread) => thread.send(request))
+      .then((thread) => thread.send({ ...request, commits: this.#commits.known }))
       .catch((error: unknown) => {
         if (error instanceof CorruptStoreError) this.#onDamage?.(error);
         throw error;
       });
     // lmdb-js would keep using a read transaction from before the commit.
     this.#root.resetReadTxn();
+    this.#commits.committed(committed.commits);
     this.written += committed.bytes;
     return committed;
   }

@@ -7,10 +7,11 @@ import { flushCompileCache } from 'node:module';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
 import { parentPort } from 'node:worker_threads';
-import { type Database, type Key, open, type RootDatabase, type RootDatabaseOptions } from 'lmdb';
+import { type Key, open, type RootDatabase, type RootDatabaseOptions } from 'lmdb';
+import { CommitCounter } from './commit-counter.ts';
 import { lackOfSpace } from './directory.ts';
 import type { CorruptStoreError } from './errors.ts';
-import { type DueKey, encodeRecord, entryKeys, inodesOf } from './lmdb-format.ts';
+import { dueKeyText, encodeRecord, INDEX_TABLE, inodesOf, NO_VALUE, RECORD_TABLE } from './lmdb-format.ts';
 import { Memtable, type MemtableImage } from './memtable.ts';
 import { insertRow, mergeRuns } from './sorted-rows.ts';
 import { VerifiedRecords } from './verified-records.ts';
@@ -39,9 +40,14 @@ export type Writes =
   | { readonly kind: 'move'; readonly table: string; readonly moves: readonly Move[] }
   | { readonly kind: 'put'; readonly table: string; readonly records: ReadonlyMap<string, Uint8Array> };
 
-/** `limit` is the most rows that a copy may write in this transaction. */
+/** `limit` is the most rows that a copy may write in this transaction. The file must have had at least `commits` before it. */
 export type WriterRequest =
-  | { readonly target: WriterTarget; readonly writes: Writes; readonly limit: number }
+  | {
+      readonly target: WriterTarget;
+      readonly writes: Writes;
+      readonly limit: number;
+      readonly commits: number;
+    }
   | 'close';
 
 export interface Committed {
@@ -49,14 +55,14 @@ export interface Committed {
   readonly isDone: boolean;
   /** The bytes of the pages that were written. Only Linux reports them. */
   readonly bytes: number;
+  /** See commit-counter.ts. */
+  readonly commits: number;
 }
 
 export type Reply =
   | Committed
   | { readonly damage: readonly [file: string, key: string, reason: string] }
   | { readonly error: string; readonly errno: number | undefined };
-
-const NO_VALUE = Buffer.alloc(0);
 
 /** Writes up to `limit` rows to the current transaction, and returns whether none are left. */
 type WriteStep = (limit: number) => boolean;
@@ -65,7 +71,7 @@ class OpenFile {
   readonly root: RootDatabase<Buffer, Key>;
   readonly #file: string;
   readonly #tables = new Map<string, VerifiedRecords>();
-  readonly #indexes = new Map<string, Database<Buffer, Key>>();
+  readonly #commits: CommitCounter;
   #copy: WriteStep | null = null;
 
   constructor({ file, options, inodes }: WriterTarget) {
@@ -75,15 +81,20 @@ class OpenFile {
     closeSync(openSync(file, 'r+'));
     this.#file = file;
     this.root = open<Buffer, Key>(file, options);
+    this.#commits = new CommitCounter({ file, onDamage }, this.root);
   }
 
-  commit(writes: Writes, limit: number): Committed {
+  commit(writes: Writes, limit: number, known: number): Committed {
     const step = this.#stepOf(writes);
     const before = bytesWritten();
-    const isDone = this.root.transactionSync(() => step(limit));
+    this.#commits.committed(known);
+    const [commits, isDone] = this.root.transactionSync(
+      () => [this.#commits.increment(), step(limit)] as const,
+    );
+    this.#commits.committed(commits);
     // A copy can't continue after a failed transaction, whose rows it has passed.
     if (!isDone) this.#copy = step;
-    return { isDone, bytes: bytesWritten() - before };
+    return { isDone, bytes: bytesWritten() - before, commits };
   }
 
   #stepOf(writes: Writes): WriteStep {
@@ -94,30 +105,24 @@ class OpenFile {
       return copy;
     }
     const { kind, table: name } = writes;
-    if (kind === 'records') return copyRecords(this.#table(name), name, writes.image);
-    if (kind === 'index') return copyIndex(this.#index(name), writes.image, writes.times);
-    const table = kind === 'move' ? this.#index(name) : this.#table(name).database;
+    const table = this.#table(name, kind === 'index' || kind === 'move' ? INDEX_TABLE : RECORD_TABLE);
+    if (kind === 'records') return copyRecords(table, writes.image);
+    if (kind === 'index') return copyIndex(table, writes.image, writes.times);
     return () => {
       if (kind === 'move') move(table, writes.moves);
       else
         for (const [key, content] of writes.records)
-          table.putSync(key, encodeRecord({ name }, key, Buffer.from(content), 0, content.length));
+          table.put(key, encodeRecord(table, key, Buffer.from(content), 0, content.length));
       return true;
     };
   }
 
-  #table(name: string): VerifiedRecords {
+  #table(name: string, format: typeof RECORD_TABLE): VerifiedRecords {
     const table =
-      this.#tables.get(name) ?? new VerifiedRecords({ file: this.#file, name, onDamage }, this.root);
+      this.#tables.get(name) ??
+      new VerifiedRecords({ file: this.#file, name, onDamage }, this.root, { format });
     this.#tables.set(name, table);
     return table;
-  }
-
-  #index(name: string): Database<Buffer, Key> {
-    const options = { name, keyEncoder: entryKeys, encoding: 'binary' } as const;
-    const index = this.#indexes.get(name) ?? this.root.openDB<Buffer, Key>(options);
-    this.#indexes.set(name, index);
-    return index;
   }
 }
 
@@ -128,25 +133,22 @@ function onDamage(error: CorruptStoreError): void {
   damage = error;
 }
 
-function copyRecords(table: VerifiedRecords, name: string, image: MemtableImage): WriteStep {
+function copyRecords(table: VerifiedRecords, image: MemtableImage): WriteStep {
   const memtable = new Memtable(image);
   return inSteps(memtable.from(null), [image.runs], (row) => {
     const record = memtable.recordOf(row);
     const key = memtable.keyOf(record);
     const start = memtable.startOf(record);
-    // A blind write could replace a record whose name has turned into this one, or follow a damaged branch, and so hide the damage.
-    table.get(key);
-    if (memtable.isTombstone(record)) table.database.removeSync(key);
-    else
-      table.database.putSync(
-        key,
-        encodeRecord({ name }, key, memtable.bytes, start, start + memtable.lengthOf(record)),
-      );
+    const end = start + memtable.lengthOf(record);
+    table.put(
+      key,
+      memtable.isTombstone(record) ? null : encodeRecord(table, key, memtable.bytes, start, end),
+    );
   });
 }
 
 /** Writes in the index's own order. In the order of names, every transaction would dirty pages all over it. */
-function copyIndex(index: Database<Buffer, Key>, image: MemtableImage, times: Float64Array): WriteStep {
+function copyIndex(index: VerifiedRecords, image: MemtableImage, times: Float64Array): WriteStep {
   const memtable = new Memtable(image);
   const compare = (a: number, b: number) =>
     (times[a] as number) - (times[b] as number) || memtable.compareRows(a, b);
@@ -158,15 +160,14 @@ function copyIndex(index: Database<Buffer, Key>, image: MemtableImage, times: Fl
     count += 1;
   }
   return inSteps(mergeRuns(runs.subarray(0, count), compare), [image.runs, times, runs], (row) => {
-    const entry: DueKey = [times[row] as number, memtable.keyOf(memtable.recordOf(row))];
-    index.putSync(entry, NO_VALUE);
+    index.put(dueKeyText(times[row] as number, memtable.keyOf(memtable.recordOf(row))), NO_VALUE);
   });
 }
 
-function move(index: Database<Buffer, Key>, moves: readonly Move[]): void {
+function move(index: VerifiedRecords, moves: readonly Move[]): void {
   for (const [key, from, to] of moves) {
-    index.removeSync([from, key]);
-    if (to !== null) index.putSync([to, key], NO_VALUE);
+    index.put(dueKeyText(from, key), null);
+    if (to !== null) index.put(dueKeyText(to, key), NO_VALUE);
   }
 }
 
@@ -216,14 +217,14 @@ async function handle(request: WriterRequest): Promise<Committed> {
     damage = null;
     opened ??= new OpenFile(request.target);
     try {
-      return opened.commit(request.writes, request.limit);
+      return opened.commit(request.writes, request.limit, request.commits);
     } catch (error) {
       throw diagnosed(error as Error, request.target.file);
     }
   }
   await opened?.root.close();
   opened = null;
-  return { isDone: true, bytes: 0 };
+  return { isDone: true, bytes: 0, commits: 0 };
 }
 
 // In a checkout, this spares the next thread the type stripper's memory. A thread that is killed would never write the cache.

@@ -1,0 +1,59 @@
+/**
+ * Builds the witnesses (see verified-records.ts) of a store that 2.0 may have written. That release ignores them, so they are behind
+ * after it has run, even if it crashed before it changed the manifest. Only the store format of 2.1 keeps it out.
+ */
+import { dirname } from 'node:path';
+import { VERSION_2_1 } from '../register/version.ts';
+import type { Database } from './database.ts';
+import { freeBytes } from './directory.ts';
+import { FullDiskError } from './errors.ts';
+import type { Identification } from './manifest.ts';
+import { pagesOf } from './space.ts';
+import type { VerifiedRecords } from './verified-records.ts';
+
+const WITNESSES_PER_TRANSACTION = 16_384;
+
+/** What a witness takes besides its key, and a factor for branch pages and the unused ends of leaves. */
+const WITNESS = { bytes: 16, overhead: 1.25 };
+
+/** Whether a difference between a record and its witness is damage. */
+export function hasWitnesses(format: number, identification: Identification): boolean {
+  return format >= VERSION_2_1 && identification.hasWitnesses === true;
+}
+
+/** Replaces the witnesses of each table that they don't match. It blocks, so it is only for startup, and it can be interrupted. */
+export async function buildWitnesses(file: string, database: Database): Promise<void> {
+  const { root, commits, tables } = database;
+  const outdated = tables.filter((table) => !table.matchesWitnesses());
+  for (const { witnesses } of outdated) witnesses?.clearSync();
+  if (outdated.length > 0) await assertSpace(file, database, outdated);
+  for (const table of outdated)
+    for (const keys of table.unwitnessedKeys(WITNESSES_PER_TRANSACTION))
+      root.transactionSync(() => {
+        for (const key of keys) table.witnesses?.putSync(key, table.database.get(key) as Buffer);
+      });
+  // From now on, a file in which no table can be found has gone back too.
+  commits.verify();
+  if (commits.known === 0) commits.committed(root.transactionSync(() => commits.increment()));
+}
+
+async function assertSpace(
+  file: string,
+  database: Database,
+  tables: readonly VerifiedRecords[],
+): Promise<void> {
+  const directory = dirname(file);
+  const pages = pagesOf(database);
+  const available = ((await freeBytes(directory)) ?? Infinity) + pages.file - pages.live;
+  // Witnesses are smaller than their records, which usually saves a pass over the keys.
+  if (available >= WITNESS.overhead * pages.live) return;
+  let bytes = 0;
+  for (const table of tables)
+    for (const keys of table.unwitnessedKeys(WITNESSES_PER_TRANSACTION))
+      for (const key of keys) bytes += Buffer.byteLength(key) + WITNESS.bytes;
+  const needed = Math.ceil(WITNESS.overhead * bytes);
+  if (available >= needed) return;
+  throw new FullDiskError(
+    `${directory}: the disk is too full to upgrade the data from 2.0: expected at least ${needed} bytes of free space, found ${available}`,
+  );
+}
