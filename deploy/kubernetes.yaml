@@ -136,10 +136,10 @@ spec:
             # Without this, a removed node exits at every start, so its volume could not be reused.
             - name: QUORATE_REMOVED_DATA
               value: archive
-            # A key takes about 300 bytes, so this many fit on the volume below. Raise both together.
+            # A key takes about 500 bytes, so this many fit on the volume below. Raise both together.
             # With gateways or the client's middleware, stay below half of it: see docs/operations.md#too-many-keys.
             - name: QUORATE_MAX_KEYS
-              value: "2000000"
+              value: "1200000"
           ports:
             - name: http
               containerPort: 7777
