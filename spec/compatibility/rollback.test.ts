@@ -46,7 +46,8 @@ function checkpoint(store: string, directory: string): void {
       total += 1;
       await node.request('POST', '/counters', NAMES.map((name) => `${name} 1\n`).join(''));
       // This adds to the entries, and to both due indexes.
-      t.is((await node.request('POST', `/counter/expiring-${total}?key=k&ttl=1h`, '1')).status, 200);
+      t.is((await node.request('PUT', `/counter/expiring-${total}?ttl=1h`, '1')).status, 200);
+      t.is((await node.request('PUT', `/counter/expiring-${total}/holds/h?ttl=1m`, '1')).status, 200);
       const counters = await countersIn((await node.request('GET', '/export')).body);
       t.is(counters.length, NAMES.length + total);
       t.is(

@@ -42,7 +42,8 @@ type Row<V> = { readonly key: string; readonly value: V };
 const RECORDS = { encode: (record: Buffer) => record, decode: (record: Buffer) => record };
 /** A witness is written from its record, and read as a number. NaN matches no record. */
 const WITNESSES = {
-  encode: (record: Buffer) => record.subarray(0, CHECKSUM_BYTES),
+  // lmdb-js overrides the length of the buffer that it reads into, which `subarray` ignores.
+  encode: (record: Buffer) => record.subarray(0, Math.min(record.length, CHECKSUM_BYTES)),
   decode: (bytes: Buffer) =>
     bytes.length === 0 || bytes.length === CHECKSUM_BYTES ? checksumOf(bytes) : Number.NaN,
 };
