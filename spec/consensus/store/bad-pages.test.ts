@@ -71,7 +71,7 @@ test.serial('a scan that ends early in both tables is not taken for the end', as
       if (key.toString() === 'c150')
         overwrite(file, page.number, Buffer.from(page.bytes).fill(0, at + 6, at + 8));
   t.throws(() => [...database.registers.stored.after(null)], {
-    message: /a scan ends there, before its table does/,
+    message: /a scan ends at c149, before the table does/,
   });
 });
 

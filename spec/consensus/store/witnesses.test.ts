@@ -27,8 +27,11 @@ async function createWithoutWitnesses(directory: string): Promise<void> {
   const file = join(directory, DATA_FILE);
   const root = open(file, {});
   for (const table of ['registers', 'due']) root.openDB(`${table}.witnesses`, {}).dropSync();
-  // A compact copy has no free pages.
-  await root.backup(`${file}.copy`, true);
+  // A compact copy has no free pages. `backup` of lmdb-js 2.9.4 ignores its argument for that.
+  const { env } = root as typeof root & {
+    env: { copy(path: string, compact: true, done: () => void): void };
+  };
+  await new Promise<void>((resolve) => env.copy(`${file}.copy`, true, resolve));
   await root.close();
   renameSync(`${file}.copy`, file);
 }

@@ -324,12 +324,12 @@ export class VerifiedRecords {
       compareNames(last, end) > 0 ||
       this.#find(last, transaction, table, witnesses) === null
     )
-      throw damaged(table, end ?? '', 'a scan ends there, before its table does');
+      throw damaged(table, '', `a scan ends at ${end ?? 'its start'}, before the table does`);
   }
 
   #verifyCount(table: TableLocation, count: number): void {
     const { entryCount }: { entryCount?: number } = this.database.getStats();
-    if (count !== entryCount) throw damaged(table, '*', `expected ${entryCount} records, found ${count}`);
+    if (count !== entryCount) throw damaged(table, '', `expected ${entryCount} records, found ${count}`);
   }
 
   /** Without witnesses, only a table that is intact as a whole proves that it lacks a key. Nothing writes to such a table. */
