@@ -108,8 +108,9 @@ export class Table {
   /** Call this once LMDB has everything in `previous`. */
   checkpointed(): void {
     this.#isCheckpointed = true;
-    const [first] = this.stored.after(null);
-    this.#wasEmpty = first === undefined;
+    const { entryCount }: { entryCount?: number } = this.stored.database.getStats();
+    // The table's header has no checksum, so a scan has to confirm it.
+    this.#wasEmpty = entryCount === 0 && [...this.stored.after(null)].length === 0;
   }
 
   read<V>(key: string, decoder: Decoder<V>): V | null {
