@@ -267,11 +267,15 @@ async function measureDisk(directory: string, metrics: Metrics): Promise<number 
   return free;
 }
 
+const SCRUB_FAILED_ADVICE = "Check the kernel's log for I/O errors, and replace the disk if it has any";
+const NO_DIRECT_IO_ADVICE =
+  'This file system rejects O_DIRECT, so damage on the disk may stay hidden until a reboot. Use ext4 or XFS';
+
 function startTimers(
   parts: Pick<ServerParts, 'service' | 'metrics' | 'gate' | 'log'>,
   servers: Servers,
   directory: string,
-  { scrubber }: ScrubbedStore,
+  { scrubber, diskScrubber }: ScrubbedStore,
 ) {
   const { service, metrics, gate, log } = parts;
   const checkDisk = diskMonitor(log, directory, () => measureDisk(directory, metrics));
@@ -282,9 +286,14 @@ function startTimers(
     servers.redis?.tick();
     gate.tick(conditions);
   });
-  metrics.scrubber = scrubber;
+  metrics.scrubbers = [scrubber, diskScrubber];
+  diskScrubber.onUnreadable = (error) =>
+    log('warn', 'scrub failed', { directory, reason: explain(error), advice: SCRUB_FAILED_ADVICE });
+  diskScrubber.onUnsupported = () =>
+    log('warn', 'scrub cannot bypass the page cache', { directory, advice: NO_DIRECT_IO_ADVICE });
   const scrub = () => {
     if (service.node.failure !== null) return;
+    void diskScrubber.step();
     try {
       scrubber.step();
     } catch (error) {

@@ -115,6 +115,19 @@ export class Journal {
     return this.#generation;
   }
 
+  get location(): JournalLocation {
+    return this.#location;
+  }
+
+  get paths(): string[] {
+    return [0, 1].map((later) => fileOf(this.#location.directory, this.#generation + later));
+  }
+
+  /** The appends before it have finished, and their bytes don't change during this generation. */
+  get tail(): Tail {
+    return { generation: this.#generation, entries: this.#next, end: this.#end };
+  }
+
   /** The used fraction of the file. It is 0 until the first transaction, however small the file is. */
   get fill(): number {
     return this.#next > 1 ? this.#end / Math.min(this.#limit, this.#file(0).size) : 0;
@@ -316,6 +329,168 @@ export function replay(
   });
 }
 
+/** Checks the entries before a tail against their checksums, a piece of the file at a time, however long an entry is. */
+export class EntryVerifier {
+  readonly #location: JournalLocation;
+  readonly #tail: Tail;
+  readonly #header = Buffer.alloc(HEADER_BYTES);
+  /** The entry that is being read: its sequence number, its offset, how many of its bytes were seen, and their checksum. */
+  #number = 0;
+  #at = 0;
+  #seen = 0;
+  #checksum = 0;
+
+  constructor(location: JournalLocation, tail: Tail) {
+    this.#location = location;
+    this.#tail = tail;
+  }
+
+  get generation(): number {
+    return this.#tail.generation;
+  }
+
+  get path(): string {
+    return fileOf(this.#location.directory, this.generation);
+  }
+
+  get isDone(): boolean {
+    return this.#number === this.#tail.entries;
+  }
+
+  /** Takes the next bytes of the file. Throws a StoreError. */
+  push(bytes: Buffer, isLast: boolean): void {
+    for (let rest = bytes; rest.length > 0 && !this.isDone; ) rest = rest.subarray(this.#take(rest));
+    if (isLast && !this.isDone) throw this.#damaged();
+  }
+
+  /** Reads up to the end of a header or an entry, and returns how many bytes that took. */
+  #take(bytes: Buffer): number {
+    const header = this.#header;
+    let count: number;
+    if (this.#seen < HEADER_BYTES) {
+      count = bytes.copy(header, this.#seen);
+      this.#checksum = checksum(this.#location, this.#number, header.subarray(8));
+    } else {
+      count = Math.min(bytes.length, HEADER_BYTES + header.readUInt32BE(0) - this.#seen);
+      this.#checksum = crc32(bytes.subarray(0, count), this.#checksum);
+    }
+    this.#seen += count;
+    if (this.#seen < HEADER_BYTES) return count;
+    const length = HEADER_BYTES + header.readUInt32BE(0);
+    if (!isHeaderOf(header, this.generation, this.#number) || this.#at + length > this.#tail.end)
+      throw this.#damaged();
+    if (this.#seen < length) return count;
+    if (this.#checksum !== header.readUInt32BE(4)) throw this.#damaged();
+    [this.#number, this.#at, this.#seen] = [this.#number + 1, this.#at + length, 0];
+    return count;
+  }
+
+  #damaged(): StoreError {
+    return damaged(
+      this.#location,
+      this.generation,
+      `entry ${this.#number} on the disk is not what was written`,
+    );
+  }
+}
+
+/**
+ * Null unless something follows the generation's last valid entry. A crash leaves a torn entry there, which was never acknowledged.
+ * But damage to the last entry looks the same.
+ */
+export function tornEntry(location: JournalLocation, tail: Tail): StoreError | null {
+  if (reading(location, tail.generation, (file) => remainsAt(file, tail)) === null) return null;
+  const what = `the last entry of the journal, number ${tail.entries}, was torn by a crash or is damaged`;
+  return new StoreError(`${fileOf(location.directory, tail.generation)}: ${what}`);
+}
+
+/** What is left of an entry at `tail`, or null. An append fills its last page with zeros, and older generations follow that. */
+function remainsAt(file: FileReader, { generation, entries, end }: Tail): Buffer | null {
+  const pageEnd = Math.min(file.size, PAGE_BYTES * Math.ceil(end / PAGE_BYTES));
+  const header = file.read(end, Math.min(file.size, end + HEADER_BYTES));
+  if (header.length === HEADER_BYTES && isHeaderOf(header, generation, entries)) {
+    const claimedEnd = end + HEADER_BYTES + header.readUInt32BE(0);
+    return file.read(end, Math.max(end + HEADER_BYTES, claimedEnd <= file.size ? claimedEnd : pageEnd));
+  }
+  const rest = file.read(end, pageEnd);
+  return rest.some((byte) => byte !== 0) ? rest : null;
+}
+
+/** `corrected`: the checksum matches after flipping one bit. `lost`: the bytes are whatever is in the place of one or more transactions. */
+export type Condition = 'intact' | 'corrected' | 'lost';
+
+/** Calls `visit` with each transaction of a generation that may be damaged, in commit order. The bytes are valid only during the call. */
+export function salvageGeneration(
+  location: JournalLocation,
+  generation: number,
+  visit: (transaction: Buffer, condition: Condition) => void,
+): void {
+  const visitDamaged = (bytes: Buffer, number: number) => {
+    const content = corrected(location, generation, number, bytes);
+    visit(content ?? bytes.subarray(HEADER_BYTES), content === null ? 'lost' : 'corrected');
+  };
+  try {
+    reading(location, generation, (file) => {
+      let tail: Tail = { generation, entries: 0, end: 0 };
+      for (const { number, at, end } of validEntries(location, generation, file)) {
+        const gap = file.read(Math.min(tail.end, at), at);
+        // The preamble is no transaction, so losing it loses nothing.
+        if (number > Math.max(1, tail.entries)) visitDamaged(gap, tail.entries);
+        if (number > 0) visit(file.read(at + HEADER_BYTES, end), 'intact');
+        tail = { generation, entries: number + 1, end };
+      }
+      const remains = remainsAt(file, tail);
+      if (remains !== null) visitDamaged(remains, tail.entries);
+    });
+  } catch (error) {
+    // The file is missing or can't be read any further, which `recover` has reported.
+    if (!(error instanceof StoreError)) throw error;
+  }
+}
+
+/** All valid entries in the file, wherever they are, by sequence number. */
+function validEntries(location: JournalLocation, generation: number, file: FileReader) {
+  const found = new Map<number, { number: number; at: number; end: number }>();
+  for (let next: EntryAt | null = { number: 0, at: 0 }; next !== null; ) {
+    const { number, at }: EntryAt = next;
+    const end = endOfEntry(location, file, at, generation, number);
+    if (end !== null) found.set(number, { number, at, end });
+    next = end === null ? laterEntry(location, file, at, generation, 0) : { number: number + 1, at: end };
+  }
+  return [...found.values()].sort((a, b) => a.number - b.number);
+}
+
+/** The reversed polynomial of CRC-32. */
+const POLYNOMIAL = 0xedb8_8320;
+
+/**
+ * The content of the entry that fills `bytes`, if at most one bit of its content or checksum has flipped. Each bit changes a CRC by a
+ * value of its own. Worse damage may match one of those by chance, so the result is good enough for a salvage, but not for a node.
+ */
+function corrected(
+  location: JournalLocation,
+  generation: number,
+  number: number,
+  bytes: Buffer,
+): Buffer | null {
+  if (number === 0 || bytes.length <= HEADER_BYTES) return null;
+  const entry = Buffer.alloc(bytes.length);
+  encodeEntry(entry, location, generation, number, bytes.subarray(HEADER_BYTES));
+  const content = entry.subarray(HEADER_BYTES);
+  const difference = entry.readInt32BE(4) ^ bytes.readInt32BE(4);
+  if ((difference & (difference - 1)) === 0) return content;
+  // The longer the entry, the likelier a match by chance.
+  if (content.length > WINDOW_BYTES) return null;
+  for (let [bit, change] = [8 * content.length - 1, POLYNOMIAL | 0]; bit >= 0; bit -= 1) {
+    if (change === difference) {
+      (content[bit >> 3] as number) ^= 1 << (bit & 7);
+      return content;
+    }
+    change = (change >>> 1) ^ (change & 1 ? POLYNOMIAL : 0);
+  }
+  return null;
+}
+
 /** Null if the generation was never started. */
 function parse(location: JournalLocation, generation: number): Generation | null {
   return reading(location, generation, (file) => {
@@ -403,7 +578,12 @@ function entriesOf(location: JournalLocation, generation: number, file: FileRead
   // Entries are written one at a time, so a valid entry after an invalid one means corruption rather than a crash.
   const later = laterEntry(location, file, end, generation, offsets.length);
   if (later === null) return { offsets, end };
-  throw damaged(location, generation, `entry ${offsets.length} is damaged, entry ${later} is not`);
+  throw damaged(location, generation, `entry ${offsets.length} is damaged, entry ${later.number} is not`);
+}
+
+interface EntryAt {
+  readonly number: number;
+  readonly at: number;
 }
 
 /** Searches from `start` for a valid entry with a sequence number above `number`. Null if there is none. */
@@ -413,7 +593,7 @@ function laterEntry(
   start: number,
   generation: number,
   number: number,
-): number | null {
+): EntryAt | null {
   const pattern = Buffer.alloc(4);
   pattern.writeUInt32BE(generation);
   // Zeros make up most of a new file, and are slow to search.
@@ -426,7 +606,8 @@ function laterEntry(
       const at = page + hit;
       if (at + 8 > file.size) return null;
       const found = file.read(at + 4, at + 8).readUInt32BE();
-      if (found > number && endOfEntry(location, file, at - 8, generation, found) !== null) return found;
+      if (found > number && endOfEntry(location, file, at - 8, generation, found) !== null)
+        return { number: found, at: at - 8 };
     }
   }
   return null;
@@ -456,9 +637,13 @@ function endOfEntry(
 ): number | null {
   if (at + HEADER_BYTES > file.size) return null;
   const header = file.read(at, at + HEADER_BYTES);
-  if (header.readUInt32BE(8) !== generation || header.readUInt32BE(12) !== number) return null;
+  if (!isHeaderOf(header, generation, number)) return null;
   const [end, expected] = [at + HEADER_BYTES + header.readUInt32BE(0), header.readUInt32BE(4)];
   return end <= file.size && checksum(location, number, file.read(at + 8, end)) === expected ? end : null;
+}
+
+function isHeaderOf(header: Buffer, generation: number, number: number): boolean {
+  return header.readUInt32BE(8) === generation && header.readUInt32BE(12) === number;
 }
 
 function checksum({ identity }: JournalLocation, number: number, bytes: Buffer): number {

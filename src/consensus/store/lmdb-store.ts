@@ -8,6 +8,7 @@ import type { EntryRow } from '../register/recent-entries.ts';
 import type { Contents, StoreTransaction } from './contents.ts';
 import { type OpenedStore, openDataDirectory } from './data-directory.ts';
 import { assertFreeSpace, prepareDirectory } from './directory.ts';
+import { DiskScrubber } from './disk-scrubber.ts';
 import { FullDiskError, isOutOfSpace, StoreError, StoreInUseError } from './errors.ts';
 import { JOURNAL_BYTES, type Journal } from './journal.ts';
 import { type Identification, Manifest } from './manifest.ts';
@@ -94,6 +95,7 @@ export interface LmdbStoreOptions {
 
 export interface ScrubbedStore extends NodeStore {
   readonly scrubber: Scrubber;
+  readonly diskScrubber: DiskScrubber;
 }
 
 type Wrote = (milliseconds: number, bytes: number) => void;
@@ -115,7 +117,7 @@ export async function openLmdbStore(options: LmdbStoreOptions): Promise<Scrubbed
     });
     const space = new SpaceMonitor(directory, opened.contents.database, opened.journal, options.space);
     await space.measure();
-    return new LmdbStore(directory, manifest, opened, space, options);
+    return new LmdbStore(directory, manifest, opened, space, onDamage, options);
   } catch (error) {
     manifest?.release();
     if (error instanceof StoreInUseError || error instanceof FullDiskError) throw error;
@@ -143,6 +145,7 @@ class LmdbStore implements ScrubbedStore {
   readonly membership: Membership | null;
   readonly rejection: StoreRejection | null;
   readonly scrubber: Scrubber;
+  readonly diskScrubber: DiskScrubber;
   readonly #manifest: Manifest;
   readonly #identification: Identification;
   readonly #directory: string;
@@ -186,6 +189,7 @@ class LmdbStore implements ScrubbedStore {
     manifest: Manifest,
     opened: OpenedStore,
     space: SpaceMonitor,
+    onDamage: (error: Error) => void,
     {
       watchdog = WRITE_TIMEOUT_MS,
       wrote = () => {},
@@ -212,6 +216,8 @@ class LmdbStore implements ScrubbedStore {
       // Each record may have an entry in a due index.
       () => 2 * (this.size() + this.entryCount()),
     );
+    const { writer } = opened.contents.database;
+    this.diskScrubber = new DiskScrubber({ journal: opened.journal, writer, onDamage });
     this.#watchdog = new Watchdog(
       watchdog,
       () => new HangingError(`the disk has not responded for ${watchdog} ms`),
@@ -343,6 +349,7 @@ class LmdbStore implements ScrubbedStore {
   }
 
   async close(): Promise<void> {
+    this.diskScrubber.close();
     clearInterval(this.#burstTimer);
     clearTimeout(this.#writerTimer);
     clearTimeout(this.#spaceTimer);

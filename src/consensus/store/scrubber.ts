@@ -1,6 +1,7 @@
 /**
  * Reads every record of the data file twice a day, so that damage is found while the other nodes' copies are still good. Compare
  * TigerBeetle's grid_scrubber.zig. Each step is a read transaction of its own, so it keeps no pages from being reused.
+ * It reads through the page cache, and disk-scrubber.ts checks that the disk agrees with that.
  */
 import type { VerifiedRecords } from './verified-records.ts';
 
@@ -8,7 +9,7 @@ type Table = { readonly stored: VerifiedRecords };
 
 export const SCRUB_INTERVAL_MS = 100;
 /** A pass begins this long after the previous one began, and is paced to take at most half of that. */
-const PERIOD_MS = 43_200_000;
+export const PERIOD_MS = 43_200_000;
 /** A small store is done sooner. Records that aren't in the page cache block the event loop, hence the time limit. */
 const STEP = { minRecords: 64, maxMs: 5 };
 

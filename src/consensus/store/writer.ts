@@ -94,6 +94,9 @@ export class Writer {
   #thread: Promise<WriterThread> | null = null;
   /** Resolves once the previous thread has closed the file. */
   #released = Promise.resolve();
+  /** How many transactions have been issued, and how many of those have ended. */
+  #issued = 0;
+  #ended = 0;
 
   /** `root` is the main thread's handle, which was opened with `file` and `options`. */
   constructor(
@@ -121,15 +124,23 @@ export class Writer {
       : this.rowsPerTransaction;
   }
 
+  /** Null while a transaction is in flight. If two calls return the same number, the file was not written in between. */
+  get quietPeriod(): number | null {
+    return this.#ended === this.#issued ? this.#issued : null;
+  }
+
   /** Runs one atomic transaction. Resolves once it is durable, and visible to reads. */
   async commit(writes: Writes): Promise<Committed> {
     const request = { target: this.target, writes, limit: this.rowsPerCopy };
+    this.#issued += 1;
     const committed = await this.#start()
       .then((thread) => thread.send({ ...request, commits: this.#commits.known }))
       .catch((error: unknown) => {
         if (error instanceof CorruptStoreError) this.#onDamage?.(error);
         throw error;
       });
+    // A failed transaction never counts, because the kernel may have dropped its pages on their way to the disk.
+    this.#ended += 1;
     // lmdb-js would keep using a read transaction from before the commit.
     this.#root.resetReadTxn();
     this.#commits.committed(committed.commits);

@@ -117,7 +117,7 @@ export class Metrics {
   readonly checkpointTimes = new Histogram();
   checkpointBytes = 0;
   /** See `Scrubber.age`. */
-  scrubber: { readonly age: number } = { age: 0 };
+  scrubbers: readonly { readonly age: number }[] = [];
   /** The size of the data directory and the free space on its disk, in bytes, as last measured. Null if unknown. */
   disk: { readonly used: number | null; readonly free: number | null } = { used: null, free: null };
   /** The bytes that the store can still use, how many of them are its reserve, and whether it is down to those. */

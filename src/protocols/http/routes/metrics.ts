@@ -227,8 +227,8 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
     ),
     gauge(
       'quorate_scrub_age_seconds',
-      'Time since the last complete scrub of the data file began.',
-      metrics.scrubber.age / 1_000,
+      'Time since the last complete scrub of the data file and the journal began.',
+      Math.max(0, ...metrics.scrubbers.map(({ age }) => age)) / 1_000,
     ),
     gauge('quorate_build_info', 'Always 1, labeled with the Quorate version and commit.', [
       [{ version: BUILD.release, commit: BUILD.commit ?? 'unknown' }, 1],

@@ -1,0 +1,40 @@
+import { execFile } from 'node:child_process';
+import { mkdir, open, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { ExecutionContext } from 'ava';
+import { temporaryDirectory } from './temporary.ts';
+
+const execute = promisify(execFile);
+
+/** Null if this machine can't mount it. `rot` changes a file's first copy of a text on the disk, and the kernel's cache doesn't notice. */
+export async function mountedDisk(t: ExecutionContext, type: 'ext4' | 'ramfs') {
+  const parent = await temporaryDirectory(t);
+  const [image, disk] = [join(parent, 'image'), join(parent, 'disk')];
+  await mkdir(disk);
+  try {
+    if (type === 'ext4') await execute('mkfs.ext4', ['-q', '-b', '4096', image, '300M']);
+    await execute('mount', ['-t', type, ...(type === 'ext4' ? ['-o', 'loop', image] : ['none']), disk]);
+  } catch (error) {
+    t.log('SKIPPED: mounting a disk requires root', String(error));
+    t.pass();
+    return null;
+  }
+  // See `mountDisk`.
+  t.teardown(async () => void (await execute('umount', ['--lazy', disk])));
+  const rot = async (file: string, text: string) => {
+    // This moves the file's block map from the file system's own journal to where debugfs looks for it.
+    for (const action of ['--freeze', '--unfreeze']) await execute('fsfreeze', [action, disk]);
+    const offset = (await readFile(file)).indexOf(text);
+    const { stdout } = await execute('debugfs', [
+      '-R',
+      `bmap ${file.slice(disk.length)} ${offset >> 12}`,
+      image,
+    ]);
+    const handle = await open(image, 'r+');
+    await handle.write('?', Number(stdout) * 4_096 + (offset % 4_096));
+    await handle.close();
+    t.true((await readFile(file)).includes(text), 'the page cache hides the damage');
+  };
+  return { directory: join(disk, 'data'), rot };
+}
