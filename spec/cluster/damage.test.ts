@@ -62,6 +62,7 @@ test('a damaged node leaves service without harming a customer, and the runbook 
   const left = await quorate('export', '--data', cluster.home(c));
   t.deepEqual(await countersIn(left.output), [{ name: 'other', value: '1' }]);
   t.regex(left.output, /"damaged":1/);
+  t.is(left.code, 5);
   await rename(cluster.home(c), `${cluster.home(c)}.damaged`);
   await c.start();
   const [, replace = ''] = /quorate (members replace .*)/.exec(checked.output) ?? [];

@@ -80,8 +80,8 @@ test('for damaged data, check explains how to rejoin the cluster, and export sav
   for (const command of [`mv ${home} ${home}.damaged`, `quorate start 1 --data ${data}`])
     t.true(output.includes(`\n  ${command}\n`), output);
   const left = await quorate('export', '--data', home);
-  t.is(left.code, 0, left.errors);
-  t.regex(left.errors, /^Skipped: .*journal-0: the journal is damaged/);
+  t.is(left.code, 5, left.errors);
+  t.regex(left.errors, /^Damaged: .*journal-0: the journal is damaged/);
 });
 
 test('missing, half-written or old-format data is not reported as damage', async (t) => {

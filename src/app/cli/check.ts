@@ -6,6 +6,7 @@ import { type Membership, membersOf } from '../../consensus/cluster/membership.t
 import { StoreInUseError } from '../../consensus/store/errors.ts';
 import type { Checked, StoreContents } from '../../consensus/store/offline.ts';
 import { COUNTER_MACHINE } from '../../counter/machine.ts';
+import { formatStale } from './output.ts';
 
 export interface CheckOptions {
   /** The parent of the data directories, as in `quorate start`. */
@@ -98,6 +99,8 @@ function report({ directory, lastWritten, contents, ...checked }: Checked, advic
     directory,
     damages: checked.damages.map(explain),
     moreDamages: checked.moreDamages,
+    torn: checked.torn && explain(checked.torn),
+    stale: checked.stale,
     format: contents?.format ?? null,
     id: membership?.self ?? contents?.identification.identity ?? null,
     address: membership?.address ?? null,
@@ -118,7 +121,18 @@ function formatResult(checked: Checked, advice: Advice): string {
       ? [`The data in ${directory} is intact.`]
       : [`The data in ${directory} is damaged:`, ...damages.map((damage) => `  ${explain(damage)}`), ...more];
   const steps = advice.map(([sentence, command]) => (command ? `${sentence}\n  ${command}` : sentence));
-  return [verdict.join('\n'), formatDetails(checked), ...steps].filter((part) => part !== '').join('\n\n');
+  return [verdict.join('\n'), formatDoubts(checked), formatDetails(checked), ...steps]
+    .filter((part) => part !== '')
+    .join('\n\n');
+}
+
+function formatDoubts({ contents, damages, torn, stale }: Checked): string {
+  if (torn !== null) {
+    const harmless =
+      'After a crash or a power failure, that is harmless, because a torn write was never acknowledged. Otherwise:';
+    return `${explain(torn)}.\n${harmless}\n${formatStale(stale)}`;
+  }
+  return contents === null || damages.length === 0 ? '' : formatStale(stale);
 }
 
 function formatDetails({ lastWritten, contents }: Checked): string {

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { explain } from '../../base/observe/explain.ts';
 
 /** The exit code for each kind of failure. See "Exit codes" in docs/reference.md. */
-export const EXIT_CODES = { 'not changed': 1, refused: 2, unknown: 3, conflict: 4 } as const;
+export const EXIT_CODES = { 'not changed': 1, refused: 2, unknown: 3, conflict: 4, damaged: 5 } as const;
 
 export class CommandFailure extends Error {
   readonly kind: keyof typeof EXIT_CODES;

@@ -14,9 +14,10 @@ import { syncDirectory } from '../../consensus/store/directory.ts';
 import { COUNTER_MACHINE } from '../../counter/machine.ts';
 import { backupOf } from '../../service/backup/export.ts';
 import { BackupParser, writeBackup } from '../../service/backup/file.ts';
+import { EXIT_CODES } from './exit.ts';
 import { failOver } from './failover.ts';
 import { hasAllCounters, OneCluster, waitForTransfer } from './members.ts';
-import { formatCounters, formatRecords, ProgressLine } from './output.ts';
+import { formatCounters, formatRecords, formatStale, ProgressLine } from './output.ts';
 import { streamFrom, UnavailableError, withRetries } from './request.ts';
 import type { Target, Targets } from './targets.ts';
 
@@ -37,16 +38,22 @@ interface Exported {
   readonly summary: BackupParser['summary'];
   /** Nodes that did not respond. */
   readonly unreachable: readonly Address[];
+  /** The counters that damage is known to affect. */
+  readonly stale?: readonly string[];
 }
 
 export async function exportCounters(options: ExportFlags): Promise<void> {
   const { output, data } = options;
-  const { source, summary, unreachable } = await (data === undefined
-    ? fromNode(options)
-    : fromDirectory(data, output));
-  const { counters, entries, incomplete } = summary;
+  const {
+    source,
+    summary,
+    unreachable,
+    stale = [],
+  } = await (data === undefined ? fromNode(options) : fromDirectory(data, output));
+  const { counters, entries, incomplete, damaged } = summary;
+  const damage = damaged > 0 && { damaged, stale };
   if (options.json && output !== undefined)
-    console.log(JSON.stringify({ counters, entries, incomplete, output, unreachable }));
+    console.log(JSON.stringify({ counters, entries, incomplete, output, unreachable, ...damage }));
   console.error(`Exported ${formatRecords(summary)}.`);
   if (options.local || data !== undefined)
     console.error(`This is the local data of ${source}, which may be stale.`);
@@ -58,6 +65,12 @@ export async function exportCounters(options: ExportFlags): Promise<void> {
     console.error(
       `The export may be missing increments still pending (status 202) on ${unreachable.join(', ')}.`,
     );
+  if (damaged === 0) return;
+  console.error(formatStale(stale));
+  console.error(
+    'The export is incomplete. It has all that was readable, so compare it with your latest backup.',
+  );
+  process.exitCode = EXIT_CODES.damaged;
 }
 
 /** Verifies the backup while it writes it, so that a backup that `quorate import` would reject never replaces a good one. */
@@ -189,17 +202,18 @@ function fromNode(options: ExportFlags): Promise<Exported> {
 async function fromDirectory(directory: string, output: string | undefined): Promise<Exported> {
   const { withStoredSnapshot } = await import('../../consensus/store/offline.ts');
   let damaged = 0;
-  const skip = ({ message }: Error) => {
+  const report = ({ message }: Error) => {
     damaged += 1;
-    console.error(`Skipped: ${message}`);
+    console.error(`Damaged: ${message}`);
   };
-  return withStoredSnapshot(COUNTER_MACHINE, directory, skip, async (snapshot, self, membership) => {
-    if (membership?.backup !== undefined && !membership.isRestored)
+  return withStoredSnapshot(COUNTER_MACHINE, directory, report, async (snapshot, self, membership, stale) => {
+    // Damage may have taken the record that the restore had finished.
+    if (membership?.backup !== undefined && !membership.isRestored && damaged === 0)
       throw new Error(`${directory} has only a part of a backup, because its restore did not finish`);
     const cluster = foundersOf(membership);
-    const backup = backupOf(snapshot, { cluster, self, now: Date.now(), isSynchronized: false });
+    const backup = backupOf(snapshot, { cluster, self, now: Date.now(), isSynchronized: false, stale });
     const provenance = { consistency: 'local', source: directory, damaged: () => damaged } as const;
     const file = writeBackup(provenance, backup, () => setImmediate());
-    return { source: directory, summary: await save(file, output), unreachable: [] };
+    return { source: directory, summary: await save(file, output), unreachable: [], stale: stale.names };
   });
 }

@@ -56,6 +56,7 @@ export async function importCounters(file: string, options: ImportOptions): Prom
 
 async function run(file: string, options: ImportOptions, files: AsyncDisposableStack): Promise<number> {
   const backup = await openVerified(file, files);
+  warnIfDamaged(backup);
   if (options.check) return check(backup, options);
   const report = await sendBackup(backup, options);
   if (options.json) console.log(JSON.stringify(report));
@@ -74,7 +75,9 @@ async function check({ file, summary }: OpenBackup, options: ImportOptions): Pro
     const policy = policies?.match(record.name);
     if (policy) checkSubscription(record, policy, onInvalid);
   }
-  console.error(`The backup is intact and has ${formatRecords(summary)}.`);
+  console.error(
+    `The ${summary.damaged > 0 ? 'file' : 'backup'} is intact and has ${formatRecords(summary)}.`,
+  );
   if (options.json)
     console.log(JSON.stringify({ counters: summary.counters, entries: summary.entries, invalid }));
   return 0;
@@ -138,6 +141,11 @@ export interface OpenBackup {
   readonly path: string;
   readonly file: FileHandle;
   readonly summary: Summary;
+}
+
+export function warnIfDamaged({ path, summary }: OpenBackup): void {
+  if (summary.damaged > 0)
+    console.error(`Warning: ${path} is from a damaged node, and lacks what could not be read.`);
 }
 
 /** Reads the whole backup once, and keeps it open in `files`. `-` is stdin. */

@@ -66,3 +66,15 @@ export function table(rows: readonly (readonly string[])[]): string {
     )
     .join('\n');
 }
+
+/** Says which counters damaged data may have wrong. It lists all of them, because each needs a look. */
+export function formatStale(names: readonly string[]): string {
+  const effect = 'may be missing or stale, or lack keys and holds, so that a retry counts again';
+  if (names.length === 0)
+    return `No counter is known to be affected. But damage can hide a name, so any counter ${effect}.`;
+  return [
+    `These counters ${effect}:`,
+    ...names.map((name) => `  ${JSON.stringify(name)}`),
+    'Damage can hide or change a name, so others may be affected too.',
+  ].join('\n');
+}

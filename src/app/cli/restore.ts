@@ -5,7 +5,7 @@ import type { Address } from '../../consensus/cluster/configuration.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
 import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
-import { type OpenBackup, openVerified, sendBackup } from './import.ts';
+import { type OpenBackup, openVerified, sendBackup, warnIfDamaged } from './import.ts';
 import { expectUnclaimed, OneCluster } from './members.ts';
 import { formatRecords } from './output.ts';
 import { peerOf, requestOk, withRetries } from './request.ts';
@@ -49,11 +49,10 @@ async function run(
   for (const path of paths) candidates.push(await openVerified(path, files));
   const chosen = latestOf(candidates);
   const { path, summary } = chosen;
-  const { sha256: backup, counters, entries, damaged } = summary;
+  const { sha256: backup, counters, entries } = summary;
   const latest = paths.length > 1 ? ', which is the latest' : '';
   console.error(`Restoring ${formatRecords(summary)} from ${path}${latest}.`);
-  if (damaged > 0)
-    console.error(`Warning: ${path} is from a damaged node, and lacks what could not be read.`);
+  warnIfDamaged(chosen);
   for (const other of candidates.filter((one) => one !== chosen && one.summary.consistency === 'local'))
     console.error(
       `Warning: ${other.path} is not used, so the increments that only its node has (status 202) are lost.`,

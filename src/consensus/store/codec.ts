@@ -1,6 +1,6 @@
 /** The formats of the store's records. */
 
-import { type ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
+import { ByteReader, type ByteWriter, MalformedError } from '../../base/bytes.ts';
 import type { Membership } from '../cluster/membership.ts';
 import {
   decodeAcks,
@@ -124,6 +124,36 @@ function decodeRegister(
     vote,
     chosen: flags & CHOSEN_IS_VOTE ? vote : chosen,
   };
+}
+
+/** Reads a node as its index, which is enough to tell votes apart without the dictionary. */
+const NODE_INDEXES: NodeCodec = {
+  encode: (to, node) => to.natural(Number(node)),
+  decode: (from, what) => String(from.natural(what)),
+};
+
+export type RegisterLayout = ReturnType<typeof registerLayout>;
+
+/** The vote IDs of an encoded register, and the offsets of its fields. It needs no states. `chosen` is null if it is the vote. */
+export function registerLayout(record: Buffer) {
+  const from = new ByteReader(record);
+  decodeDueTime(from);
+  const flagsAt = from.position;
+  const flags = from.choice(FLAGS, 'register flags');
+  const vote = flags & VOTE ? decodeVoteId(from, NODE_INDEXES) : null;
+  const chosenAt = from.position;
+  const chosen = flags & CHOSEN ? decodeVoteId(from, NODE_INDEXES) : null;
+  const promiseAt = from.position;
+  if (flags & PROMISE) decodeBallot(from, NODE_INDEXES);
+  return { vote, chosen, flagsAt, chosenAt, promiseAt, statesAt: from.position };
+}
+
+/** Turns an encoded register whose chosen state is cut off into a valid one that has only the vote. */
+export function withoutChosen(head: Buffer): Buffer {
+  const { flagsAt, chosenAt, promiseAt } = registerLayout(head);
+  const record = Buffer.concat([head.subarray(0, chosenAt), head.subarray(promiseAt)]);
+  (record[flagsAt] as number) -= CHOSEN;
+  return record;
 }
 
 export const registerRecords = (nodes: Formats): Decoder<CounterRegister> => ({

@@ -10,7 +10,7 @@
 
 import { ByteReader, ByteWriter, MalformedError } from '../../base/bytes.ts';
 import { decodeVoteId, encodeVoteId } from '../codec/protocol.ts';
-import { compareVotes, higherVote, type VoteId, voteId } from '../paxos/ballot.ts';
+import { compareVotes, higherVote, type NodeId, type VoteId, voteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
 import type { StateMachine } from '../register/machine.ts';
 import { upperBound } from '../register/name-order.ts';
@@ -77,11 +77,11 @@ const [NODE, DICTIONARY, SHARED, TOTALS, GENERATION, UNFINISHED] = [
 ];
 
 /** The tags of mutations. EARLIER marks a record whose due time is earlier than that of the record it replaces. */
-const [REGISTER, EARLIER, PENDING, META, ENTRY, EARLIER_ENTRY] = [0, 1, 2, 3, 4, 5];
+export const [REGISTER, EARLIER, PENDING, META, ENTRY, EARLIER_ENTRY] = [0, 1, 2, 3, 4, 5];
 /** This flag is added to the tag of an unfinished entry. */
 const IS_UNFINISHED = 2;
 /** This flag is added to the tag of a register whose content is followed by a reference. */
-const [HAS_REFERENCE, TAGS] = [8, 10];
+export const [HAS_REFERENCE, TAGS] = [8, 10];
 /** A shorter state isn't worth a lookup. */
 const MIN_REFERENCED_BYTES = 128;
 
@@ -232,10 +232,10 @@ export class Contents {
     this.#apply(transaction, [], this.#replayedUnfinished, isTail);
   }
 
-  /** Call this after the replay, before any register is read. */
-  restore(): void {
+  /** Call this after the replay, before any register is read. `spareNodes` follow the stored ones in the dictionary. */
+  restore(spareNodes: readonly NodeId[] = []): void {
     const { meta } = this.database;
-    this.#dictionary.restore(meta.read(DICTIONARY, dictionaryRecords) ?? []);
+    this.#dictionary.restore([...(meta.read(DICTIONARY, dictionaryRecords) ?? []), ...spareNodes]);
     this.#shared = meta.read(SHARED, this.#sharedRecords) ?? INITIAL_SHARED_STATE;
     this.#totals = meta.read(TOTALS, this.#totalsRecords) ?? NO_TOTALS;
   }

@@ -417,13 +417,13 @@ function remainsAt(file: FileReader, { generation, entries, end }: Tail): Buffer
 }
 
 /** `corrected`: the checksum matches after flipping one bit. `lost`: the bytes are whatever is in the place of one or more transactions. */
-export type Condition = 'intact' | 'corrected' | 'lost';
+export type EntryCondition = 'intact' | 'corrected' | 'lost';
 
 /** Calls `visit` with each transaction of a generation that may be damaged, in commit order. The bytes are valid only during the call. */
 export function salvageGeneration(
   location: JournalLocation,
   generation: number,
-  visit: (transaction: Buffer, condition: Condition) => void,
+  visit: (transaction: Buffer, condition: EntryCondition) => void,
 ): void {
   const visitDamaged = (bytes: Buffer, number: number) => {
     const content = corrected(location, generation, number, bytes);

@@ -8,9 +8,8 @@ import { explain } from '../../base/observe/explain.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { StateMachine } from '../register/machine.ts';
-import type { EntryRow } from '../register/recent-entries.ts';
 import { pendingRecords } from './codec.ts';
-import { Contents, rowOf } from './contents.ts';
+import { Contents } from './contents.ts';
 import { firstGeneration, restore } from './data-directory.ts';
 import { corruption, verifyDataFile } from './data-file.ts';
 import { openDatabase } from './database.ts';
@@ -24,11 +23,13 @@ import {
   withoutManifest,
 } from './errors.ts';
 import { freeListDamage } from './free-list.ts';
-import { JOURNAL_BYTES, recover } from './journal.ts';
+import { JOURNAL_BYTES, type JournalLocation, recover, tornEntry } from './journal.ts';
 import { damaged } from './lmdb-format.ts';
 import { DATA_FILE } from './lmdb-store.ts';
 import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
+import { type Losses, salvage } from './salvage.ts';
 import { takeSnapshot } from './snapshot.ts';
+import { StaleCounters } from './stale-counters.ts';
 import type { Snapshot } from './store.ts';
 import { hasWitnesses } from './witnesses.ts';
 
@@ -37,8 +38,15 @@ const TMPFS = '/dev/shm';
 
 type OnDamage = (error: StoreError) => void;
 
+interface Replayed {
+  /** Null if the whole journal was replayed. */
+  readonly losses: Losses | null;
+  /** Set if only its last entry is invalid, which doesn't keep a node from starting. */
+  readonly torn: StoreError | null;
+}
+
 /** No node can start on the store until it is closed. */
-interface ReadOnlyStore {
+interface ReadOnlyStore extends Replayed {
   readonly format: number;
   readonly identification: Identification;
   readonly contents: Contents;
@@ -79,19 +87,30 @@ async function openReadOnly(machine: StateMachine, path: string, onDamage: OnDam
     const contents = new Contents(database, machine);
     const generation = firstGeneration(file, contents, identity);
     const journal = { directory, identity, durability: 'process', bytes: JOURNAL_BYTES } as const;
-    const recovered = await recover(journal, generation).catch((error: unknown) => {
-      if (!(error instanceof StoreError)) throw error;
-      onDamage(error);
-      return null;
-    });
-    if (recovered === null) contents.restore();
-    else restore(contents, journal, recovered);
+    const replayed = await replayJournal(contents, journal, generation, onDamage);
     contents.findUnfinished(onDamage);
-    return { format, identification, contents, close: () => opened.disposeAsync() };
+    return { format, identification, contents, ...replayed, close: () => opened.disposeAsync() };
   } catch (error) {
     await opened.disposeAsync();
     throw error;
   }
+}
+
+async function replayJournal(
+  contents: Contents,
+  journal: JournalLocation,
+  generation: number,
+  onDamage: OnDamage,
+): Promise<Replayed> {
+  const recovered = await recover(journal, generation).catch((error: unknown) => {
+    if (!(error instanceof StoreError)) throw error;
+    onDamage(error);
+    return null;
+  });
+  const torn = recovered && tornEntry(journal, recovered.current);
+  if (recovered === null || torn !== null) return { losses: salvage(contents, journal, generation), torn };
+  restore(contents, journal, recovered);
+  return { losses: null, torn };
 }
 
 /** Distinguishes missing permissions and missing data from damage. */
@@ -136,6 +155,10 @@ export interface Checked {
   readonly damages: readonly StoreError[];
   /** How many more errors were found beyond MAX_REPORTED_ERRORS. */
   readonly moreDamages: number;
+  /** Set if the journal's last entry is invalid. That is normal after a power failure, so it doesn't count as damage. */
+  readonly torn: StoreError | null;
+  /** The counters that are known to be affected by the damage or by that entry. */
+  readonly stale: readonly string[];
   /** Set if the disk has too little free space for the node to start. */
   readonly lack: FullDiskError | null;
 }
@@ -146,15 +169,19 @@ export async function checkStore(machine: StateMachine, path: string): Promise<C
   const damages: StoreError[] = [];
   const onDamage = (error: StoreError) => void damages.push(error);
   let contents: StoreContents | null = null;
+  let doubts: Pick<Checked, 'torn' | 'stale'> = { torn: null, stale: [] };
   try {
     const {
       format,
       identification,
       contents: stored,
+      losses,
+      torn,
       close,
     } = await openReadOnly(machine, directory, onDamage);
     try {
       contents = { format, identification, ...scan(stored, onDamage) };
+      doubts = { torn, stale: new StaleCounters(stored, damages, losses).names };
       if (damages.length === 0) unlessDamaged(() => lookUpAll(stored), onDamage);
       // A failing disk may return different bytes each time.
       const { damage } = identification;
@@ -172,6 +199,7 @@ export async function checkStore(machine: StateMachine, path: string): Promise<C
     directory,
     lastWritten: await lastWritten(directory),
     contents,
+    ...doubts,
     damages: damages.slice(0, MAX_REPORTED_ERRORS),
     moreDamages: Math.max(0, damages.length - MAX_REPORTED_ERRORS),
     lack: await assertFreeSpace(directory).then(
@@ -219,46 +247,33 @@ async function lastWritten(directory: string): Promise<Date | null> {
 }
 
 /**
- * Leaves out the entries of damaged counters. They would suppress the retries of writes that an older backup lacks.
- * Only a lookup distinguishes a damaged counter from a deleted one. It also fails for intact counters near the damage, so a scan confirms it.
+ * Runs `read` on a snapshot of the intact records. `self` is the ID of the store's node. `onDamage` gets each error once. If it
+ * gets none, the snapshot is complete.
  */
-function* entriesOfIntactCounters(contents: Contents, whole: Snapshot): Generator<EntryRow> {
-  const { registers, entries } = contents.database;
-  const ignore = () => {};
-  const lost = new Set<string>();
-  for (const [key, record] of entries.intact(contents.entryRecords, ignore)) {
-    const { counter } = rowOf(key, record);
-    unlessDamaged(
-      () => registers.read(counter, contents.registerRecords),
-      () => lost.add(counter),
-    );
-  }
-  for (const [name] of registers.intact(contents.registerRecords, ignore)) lost.delete(name);
-  for (const row of whole.entries()) if (!lost.has(row.counter)) yield row;
-}
-
-/** Runs `read` on a snapshot of the intact records. It must read the counters before the entries. `self` is the ID of the store's node. */
 export async function withStoredSnapshot<T>(
   machine: StateMachine,
   directory: string,
   onDamage: OnDamage,
-  read: (snapshot: Snapshot, self: NodeId, membership: Membership | null) => Promise<T>,
+  read: (snapshot: Snapshot, self: NodeId, membership: Membership | null, stale: StaleCounters) => Promise<T>,
 ): Promise<T> {
-  const { identification, contents, close } = await openReadOnly(machine, directory, onDamage);
+  const damages = new Map<string, StoreError>();
+  const report = (error: StoreError) => {
+    if (!damages.has(error.message)) onDamage(error);
+    damages.set(error.message, error);
+  };
+  const { identification, contents, losses, torn, close } = await openReadOnly(machine, directory, report);
   try {
-    let isDamaged = false;
-    const whole = takeSnapshot(contents, (error) => {
-      isDamaged = true;
-      onDamage(error);
-    });
-    const snapshot = {
-      ...whole,
-      entries: () => (isDamaged ? entriesOfIntactCounters(contents, whole) : whole.entries()),
-    };
-    const membership = contents.node()?.membership ?? null;
-    return await read(snapshot, membership?.self ?? identification.identity, membership).finally(() =>
-      snapshot.close(),
-    );
+    if (torn !== null) report(torn);
+    // What is exported of a counter depends on damage in other tables, so all of them are scanned first.
+    const { membership } = scan(contents, report);
+    // The node may have found damage that leaves no trace, such as zeros in place of the journal's last entries.
+    if (damages.size === 0 && identification.damage !== undefined)
+      report(new StoreError(identification.damage));
+    const stale = new StaleCounters(contents, [...damages.values()], losses);
+    const whole = takeSnapshot(contents, report);
+    const entries = () => Iterator.from(whole.entries()).filter((row) => !stale.isAhead(row));
+    const self = membership?.self ?? identification.identity;
+    return await read({ ...whole, entries }, self, membership, stale).finally(() => whole.close());
   } finally {
     await close();
   }

@@ -31,6 +31,8 @@ export interface ExportOptions extends Partial<Pick<Backup, 'cluster'>> {
    * clock on the last surviving machine would otherwise silently drop live ones.
    */
   readonly isSynchronized: boolean;
+  /** The counters whose latest writes a damaged store may have lost. The commit point says nothing about those. */
+  readonly stale?: { has(counter: string): boolean };
 }
 
 export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord> {
@@ -69,14 +71,16 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRe
   const { self, now, isSynchronized } = options;
   /** The recent entries of votes that aren't known to be chosen have no rows yet. */
   const unstored: EntryRow[] = [];
-  const openVoteOf = (register: CounterRegister) => (self === null ? null : openVote(register, commitPoint));
-  const stateOf = (register: CounterRegister | null) =>
+  const pointOf = (name: string) => (options.stale?.has(name) ? null : commitPoint);
+  const openVoteOf = (name: string, register: CounterRegister) =>
+    self === null ? null : openVote(register, pointOf(name));
+  const stateOf = (name: string, register: CounterRegister | null) =>
     closedState(
-      stateIn(register && (openVoteOf(register) ?? register.chosen)),
+      stateIn(register && (openVoteOf(name, register) ?? register.chosen)),
       snapshot,
       isSynchronized ? now : 0,
     );
-  const requests = new FinishedRequests(snapshot, (name) => stateOf(snapshot.register(name)));
+  const requests = new FinishedRequests(snapshot, (name) => stateOf(name, snapshot.register(name)));
   const time = isSynchronized ? now : null;
   for (const row of snapshot.unfinished) {
     requests.finish(row, time);
@@ -84,8 +88,9 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRe
   }
   let incomplete = 0;
   for (const [name, { register, pending }] of snapshot.counters()) {
-    const state = stateOf(register);
-    const rows = openVoteOf(register) === null ? [] : rowsAbove(state.entries, name, commitPoint);
+    const state = stateOf(name, register);
+    const mayLackRows = openVoteOf(name, register) !== null || options.stale?.has(name);
+    const rows = mayLackRows ? rowsAbove(state.entries, name, pointOf(name)) : [];
     for (const row of rows) requests.finish(row, time);
     unstored.push(...rows);
     if (compareVotes(state.entries.floor, commitPoint) > 0) incomplete += 1;

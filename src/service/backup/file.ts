@@ -45,7 +45,7 @@ export interface Provenance {
   readonly consistency: 'linearizable' | 'local';
   /** The address of a node, or a data directory. */
   readonly source: string;
-  /** How many damaged records have been skipped so far. */
+  /** How many times damage has been found so far. Unless it is 0, records may be missing or stale. */
   readonly damaged?: () => number;
 }
 
