@@ -36,6 +36,17 @@ const PARTLY_AVAILABLE = 'A majority is available, but some writes are failing.'
 export function diagnose(view: View): readonly [Finding, ...Finding[]] {
   const { nodes } = view;
   const { rejectedBy, reason } = view.cluster.own;
+  if (view.cluster.own.awaitsRepair) {
+    const headline = 'This node found damage in its data, and is waiting to rejoin';
+    return [
+      {
+        severity: 'critical',
+        headline,
+        detail: 'It cannot serve reads or writes.',
+        advice: sentence(reason),
+      },
+    ];
+  }
   if (rejectedBy !== undefined) {
     const detail = 'It cannot serve reads or writes.';
     return [{ severity: 'critical', headline: 'This node was rejected', detail, advice: reason }];
@@ -57,6 +68,7 @@ export function diagnose(view: View): readonly [Finding, ...Finding[]] {
     ...failingLookups(view),
     ...nodes.flatMap(nodeFindings),
     differentPolicies(view),
+    ...repairs(view),
     ...awaited(view),
   ].filter((finding) => finding !== null);
   if (first !== undefined) return [first, ...rest];
@@ -74,6 +86,20 @@ const see = (section: string) => `See “${section}” in docs/operations.md.`;
 const listOf = (nodes: readonly { readonly address: string }[]) =>
   new Intl.ListFormat('en').format(nodes.map(({ address }) => address));
 
+/** Whether the node's own reason for staying out is that of `awaitingRepair` in src/consensus/membership/results.ts. */
+const isDamaged = ({ rejection }: NodeView) => rejection?.includes('found damage in its data') === true;
+
+function needsRestore(damaged: readonly NodeView[], members: readonly string[]): Finding {
+  return {
+    severity: 'critical',
+    headline: `The cluster needs a restore: ${damaged.length} of ${members.length} nodes ${damaged.length === 1 ? 'is' : 'are'} damaged`,
+    detail: `A repair requires an intact majority, so ${listOf(damaged)} cannot rejoin, and no write can be committed.`,
+    advice:
+      "Stop all nodes. Run `quorate export --data DIRECTORY --output FILE` on each one's data, including the directories that end in .damaged. " +
+      `Then start them empty, and run \`quorate restore FILE… --members ${members.join(',')}\`. ${see('Half of the nodes are damaged')}`,
+  };
+}
+
 function outage({ cluster: { own }, nodes }: View): Finding | null {
   if (!own.ready && !own.nodes.some(({ address }) => address === own.node)) {
     const advice = 'Send clients to one of the current members.';
@@ -87,6 +113,9 @@ function outage({ cluster: { own }, nodes }: View): Finding | null {
   const lost = nodes.filter(({ isLinked }) => !isLinked);
   const missing = majorityOf(own.nodes.length) - (own.nodes.length - lost.length);
   if (missing <= 0) return null;
+  const damaged = lost.filter(isDamaged);
+  if (own.nodes.length - damaged.length < majorityOf(own.nodes.length))
+    return needsRestore(damaged, own.actors);
   const isOne = lost.length === 1;
   const silent = lost.filter(({ rejection }) => rejection === null);
   const remedy =
@@ -254,9 +283,27 @@ function unreachable(view: View, service: string): Finding | null {
 function rejected(view: View, service: string): Finding[] {
   return view.nodes
     .filter(({ rejection }) => rejection !== null)
-    .map(({ number, rejection }) =>
-      warning(`Node ${number} is running, but rejected`, availability(view, service), rejection),
+    .map((node) =>
+      warning(
+        isDamaged(node)
+          ? `Node ${node.number} found damage in its data, and is waiting to rejoin`
+          : `Node ${node.number} is running, but rejected`,
+        availability(view, service),
+        node.rejection,
+      ),
     );
+}
+
+/** The nodes that have replaced their damaged data, until an operator has deleted it. */
+function repairs({ nodes }: View): Finding[] {
+  return nodes.flatMap(({ number, address, status }) => {
+    if (status?.damagedData === undefined) return [];
+    return warning(
+      `Node ${number} found damage in its data, and has replaced it`,
+      `The damaged data is in ${status.damagedData}. The node cannot repair itself again while that directory exists.`,
+      `Check the disk of ${address}, and run \`quorate check ${status.damagedData}\` there for the remaining steps. ${see('Damaged data')}`,
+    );
+  });
 }
 
 /** The removed nodes that haven't drained. One whose address now belongs to a member isn't running there, so waiting won't help. */

@@ -27,7 +27,7 @@ function banner(
 const whatToDo = (advice: Child) => h('p', { class: 'advice' }, h('b', {}, 'What to do: '), advice);
 
 export function health({ cluster, nodes }: View, [first, ...rest]: readonly [Finding, ...Finding[]]): Child {
-  if (nodes.length === 0 && cluster.own.rejectedBy === undefined) {
+  if (nodes.length === 0 && cluster.own.rejectedBy === undefined && !cluster.own.awaitsRepair) {
     const command = `curl -d '{"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}' ${location.origin}/config`;
     return banner(
       first,

@@ -7,6 +7,7 @@ import { failover } from './failover.ts';
 import { join } from './join.ts';
 import { flood, overload, reconnects } from './overload.ts';
 import { recipes } from './recipes.ts';
+import { repair } from './repair.ts';
 import { soak } from './soak.ts';
 import { tail } from './tail.ts';
 import { usage } from './usage.ts';
@@ -21,6 +22,7 @@ export const SCENARIOS = [
   recipes,
   capacity,
   join,
+  repair,
   usage,
   churn,
   soak,

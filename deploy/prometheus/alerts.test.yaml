@@ -412,3 +412,16 @@ tests:
         expr: count by (instance) (ALERTS{alertname="QuorateScrubOverdue", alertstate="firing"})
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+
+  - name: One node repairs itself, and its old store has pending increments
+    interval: 1m
+    input_series:
+      - { series: 'quorate_damaged_data{instance="a"}', values: "0 1x20" }
+      - { series: 'quorate_damaged_data{instance="b"}', values: "0x21" }
+      - { series: 'quorate_undrained_leavers{instance="a"}', values: "0 1x20" }
+      - { series: 'quorate_undrained_leavers{instance="b"}', values: "0 1x5 0x15" }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (instance) (ALERTS{alertname=~"QuorateDamagedData|QuorateNodeNotDrained", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="a"}', value: 2 }

@@ -126,7 +126,19 @@ groups:
         annotations:
           summary: "Checkpoints on {{ $labels.instance }} take {{ $value | humanizeDuration }} on average"
           description: Writes are throttled if checkpoints fall behind. Check the disk's load, and whether the data fits in memory.
-      # A node that finds damage exits, which QuorateNodeDown reports.
+      - alert: QuorateDamagedData
+        expr: quorate_damaged_data == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} found damage in its data, and has set it aside"
+          description: It cannot repair itself again until you have cleaned up. See "Damaged data" in docs/operations.md.
+      - alert: QuorateNodeNotDrained
+        expr: quorate_undrained_leavers > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is still waiting for the pending increments of a removed or replaced node"
+          description: Reads with nodes=all fail, and the cluster version cannot rise. Run `quorate status` for the next step.
       - alert: QuorateScrubOverdue
         expr: quorate_scrub_age_seconds > 24 * 3600
         labels: { severity: warning }

@@ -2,6 +2,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { damageCounter } from '../consensus/store/damaging.ts';
 import type { Operation } from '../history/operation.ts';
 import { writeHistory } from '../trace/client.ts';
 import { examineTraces } from '../trace/examine.ts';
@@ -107,6 +108,11 @@ export class Site {
     await Promise.all(
       directories.map((name) => rm(join(root, name, String(id)), { recursive: true, force: true })),
     );
+  }
+
+  /** Flips a bit in a stopped instance's record of `counter`. */
+  async damage(instance: Instance, counter: string): Promise<void> {
+    await damageCounter(await this.#home(instance), counter);
   }
 
   /** Moves one instance's data to another. Both must be stopped. */

@@ -250,7 +250,7 @@ export class Stage {
   }
 }
 
-async function within(
+export async function within(
   what: string,
   holds: () => Promise<boolean>,
   timeoutMs = RECOVERY_TIMEOUT_MS,

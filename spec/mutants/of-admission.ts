@@ -7,7 +7,84 @@ import { mutate, type TestedMutant } from './mutant.ts';
 
 type AdmissionMutant = Omit<TestedMutant, 'breaks'>;
 
+const REPAIR = 'consensus/membership/repair.test.ts';
+const REPAIR_ON_DISK = 'consensus/store/repair.test.ts';
+
+const REPAIR_MUTANTS: readonly AdmissionMutant[] = [
+  {
+    name: 'repair: the new store bootstraps from a posted list',
+    file: 'consensus/membership/bootstrap.ts',
+    from: 'if (predecessor !== undefined && backup === undefined)',
+    to: 'if (false)',
+    test: [REPAIR, 'two damaged nodes reject a posted list'],
+  },
+  {
+    name: 'repair: the new store joins the first epoch of its own restored cluster',
+    file: 'consensus/membership/bootstrap.ts',
+    from: '.includes(predecessor.id)',
+    to: '.includes("")',
+    test: [REPAIR, "a damaged node doesn't take its own restored cluster"],
+  },
+  {
+    name: 'repair: a voter is replaced although the node at its address names another store',
+    file: 'consensus/membership/bootstrap.ts',
+    from: 'if (replacement?.predecessor !== id)',
+    to: 'if (replacement) replacement.predecessor = id; else',
+    test: [REPAIR, 'the replacement of another store cannot evict'],
+  },
+  {
+    name: 'repair: every unreachable voter is replaced',
+    file: 'consensus/membership/reconfiguration.ts',
+    from: 'id: voter.name === predecessor ? id : voter.id,',
+    to: 'id: voter.name === predecessor ? id : core.alive.has(voter.name) ? voter.id : crypto.randomUUID(),',
+    test: [REPAIR, 'a repair leaves alone another node'],
+  },
+  {
+    name: 'repair: a store with pending increments is forgotten',
+    file: 'consensus/membership/reconfiguration.ts',
+    from: 'drainedAt !== null && drainedAt >=',
+    to: 'drainedAt === null || drainedAt >=',
+    test: [REPAIR, 'a store with pending increments stays'],
+  },
+  {
+    name: 'repair: an old copy of a store vouches for its pending increments',
+    file: 'consensus/membership/reconfiguration.ts',
+    from: '(core.instanceOf(predecessor)?.position ?? 0)',
+    to: '0',
+    test: [REPAIR, 'a store that is behind'],
+  },
+  {
+    name: 'repair: pending increments in the old data are overlooked',
+    file: 'consensus/store/repair.ts',
+    from: 'hasPending ? null :',
+    to: 'false ? null :',
+    test: [REPAIR_ON_DISK, 'a store with pending increments'],
+  },
+  {
+    name: 'repair: 2.0 can open the new store',
+    file: 'consensus/store/manifest.ts',
+    from: '? OLDEST_VERSION : VERSION_2_1',
+    to: '? OLDEST_VERSION : OLDEST_VERSION',
+    test: [REPAIR_ON_DISK, 'a damaged store is set aside'],
+  },
+  {
+    name: 'repair: a record that cannot be decoded counts as damage',
+    file: 'consensus/store/manifest.ts',
+    from: 'isDamage(error) ? undefined : true',
+    to: 'undefined',
+    test: [REPAIR_ON_DISK, 'errors of decoding'],
+  },
+  {
+    name: 'repair: a store is reinstated after its replacement has joined',
+    file: 'consensus/store/reinstate.ts',
+    from: ' && !contents.membership',
+    to: '',
+    test: [REPAIR_ON_DISK, 'a store is not reinstated'],
+  },
+];
+
 export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
+  ...REPAIR_MUTANTS,
   {
     name: 'admission: a node that has moved is not contacted at its new address',
     file: 'consensus/membership/admission.ts',

@@ -8,6 +8,7 @@ import {
   parseNode,
 } from '../consensus/cluster/addresses.ts';
 import type { Address } from '../consensus/cluster/configuration.ts';
+import { DAMAGED_SUFFIX } from '../consensus/store/directory.ts';
 
 /** The settings of one node. A flag overrides its environment variable, which overrides the default. */
 export interface Settings {
@@ -93,6 +94,16 @@ const MAX_SAMPLE = 999_999;
 
 export const idArgument = new Argument('<id>', "name of this node's data directory, such as 1").argParser(
   parseId,
+);
+
+/** Like `idArgument`, but also accepts the directory that a repair has set aside. */
+export const storeArgument = new Argument(
+  '<id>',
+  'name of the data directory, such as 1 or 1.damaged',
+).argParser((text) =>
+  text.endsWith(DAMAGED_SUFFIX)
+    ? parseId(text.slice(0, -DAMAGED_SUFFIX.length)) + DAMAGED_SUFFIX
+    : parseId(text),
 );
 
 /** An option that can also be set in the environment: --read-timeout is QUORATE_READ_TIMEOUT. */

@@ -14,6 +14,7 @@ import type { TopReport } from '../../../src/protocols/http/routes/activity.ts';
 import { connectRaw } from '../../base/net/raw-client.ts';
 import { LAUNCHER } from '../../built.ts';
 import { eventually, freePorts } from '../../cluster/processes.ts';
+import { damageCounter } from '../../consensus/store/damaging.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { slowTest } from '../../extent.ts';
 import { npm } from '../../npm.ts';
@@ -234,3 +235,32 @@ for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGKILL'] as const) {
     },
   );
 }
+
+test.serial('quorate cluster restarts a node that finds damage, which then repairs itself', async (t) => {
+  const data = await temporaryDirectory(t);
+  const [port = 0] = await freePorts(3);
+  const flags = ['--data', data, '--port', `${port}`];
+  const get = (path: string) =>
+    fetch(`http://127.0.0.1:${port}${path}`).then(
+      (response) => response.text(),
+      () => '',
+    );
+  const first = await startCluster(t, flags);
+  await eventually(
+    'the version rises',
+    async () => /"clusterVersion": "(?!2\.0)/.test(await get('/status')) || null,
+  );
+  await fetch(`http://127.0.0.1:${port}/counter/apples`, { method: 'POST', body: '5' });
+  first.child.kill('SIGINT');
+  await once(first.child, 'exit');
+  await damageCounter(`${data}/1`, 'apples');
+
+  const { child } = await startCluster(t, flags);
+  await eventually(
+    'it has replaced its data',
+    async () => /"ready": true.*"1\.damaged"/s.test(await get('/status')) || null,
+  );
+  t.is(await get('/counter/apples/consistent_value'), '5');
+  child.kill('SIGINT');
+  await once(child, 'exit');
+});

@@ -12,6 +12,7 @@ import { createService, type Service } from '../../../src/app/node/service.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS, TICK_MS } from '../../../src/base/limits.ts';
 import { NO_CREDENTIALS } from '../../../src/base/security/credentials.ts';
 import { type OpenOptions, Security } from '../../../src/base/security/security.ts';
+import type { Predecessor } from '../../../src/consensus/store/store.ts';
 import { Links } from '../../../src/consensus/transport/links.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import type { CounterTypes } from '../../../src/counter/state/state.ts';
@@ -52,6 +53,8 @@ class Cables extends Security {
 /** Hosts one node, and keeps its port while the node is stopped. */
 export class Machine {
   disk = new MemoryDisk(COUNTER_MACHINE, randomUUID());
+  /** Set if `disk` has taken the place of a damaged one. */
+  predecessor: Predecessor | undefined;
   access: Access = NO_TOKENS;
   /** Sent with each request. */
   headers: Record<string, string> = {};
@@ -82,6 +85,7 @@ export class Machine {
   async start(): Promise<void> {
     const { server, port, cables: security } = this;
     const store = Object.assign(new MemoryStore(this.disk), {
+      predecessor: this.predecessor,
       rejection: null,
       setRejection: async () => {},
     });
@@ -154,6 +158,14 @@ export class Machine {
     await this.stop();
     this.disk = disk;
     await this.start();
+  }
+
+  /** Stops the node, and leaves what `openOrRepair` does after damage: an empty disk that names the old one. */
+  async damage(): Promise<void> {
+    await this.stop();
+    const { identity: id, allPending, position } = this.disk;
+    this.predecessor = { id, directory: 'n.damaged', drainedAt: allPending.size === 0 ? position : null };
+    this.disk = new MemoryDisk(COUNTER_MACHINE, randomUUID());
   }
 
   copyOfDisk(): MemoryDisk<CounterTypes> {

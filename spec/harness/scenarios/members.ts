@@ -1,7 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Status } from '../../../src/protocols/http/routes/status.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import type { Instance } from '../instance.ts';
-import type { Stage } from '../stage.ts';
+import { type Stage, within } from '../stage.ts';
 import type { Scenario } from './scenario.ts';
 
 /** The longest acceptable time without a response during a membership change, in milliseconds. */
@@ -133,6 +134,39 @@ const replace: Scenario = {
     await stage.recover();
   },
 };
+
+const damaged: Scenario = {
+  name: 'damaged-disks',
+  goal: 'Each of three nodes is damaged once the previous one has been repaired. Each finds the damage and replaces itself without an operator, while the other two keep serving.',
+  nodes: 3,
+  load: LOAD,
+  async run(stage) {
+    stage.phase('steady');
+    await stage.wait(2);
+    for (const [index, node] of stage.nodes.entries()) {
+      const name = `node ${node.id} is damaged`;
+      const others = stage.others(node);
+      stage.phase(name, sidesOf(others));
+      await node.stop('SIGTERM');
+      await stage.site.damage(node, 'stock-42');
+      node.launch();
+      await within(`${node.node} has replaced itself`, () => isHealthy(stage, index + 2));
+      for (const { id } of others) stage.expectCounted(name, `${id}`, GAP_AFTER_FAULT_MS);
+      await stage.recover();
+      await stage.wait(1);
+    }
+  },
+};
+
+/** Whether all nodes are ready in `epoch`, have all counters, and wait for no departing node. */
+async function isHealthy({ nodes }: Stage, epoch: number): Promise<boolean> {
+  const responses = await Promise.all(nodes.map((node) => node.request('/status')));
+  return responses.every(({ status, body }) => {
+    const own = status === 200 ? (JSON.parse(body) as Status) : null;
+    const isComplete = own?.nodes.every((one) => one.reachableSince !== undefined && one.carriedOver === 1);
+    return own?.ready && own.epoch === epoch && isComplete && own.leavers.length === 0;
+  });
+}
 
 type Four = [Instance, Instance, Instance, Instance];
 
@@ -280,4 +314,4 @@ const coordinator: Scenario = {
   },
 };
 
-export const members: readonly Scenario[] = [grow, replace, move, away, twoChanges, coordinator];
+export const members: readonly Scenario[] = [grow, replace, damaged, move, away, twoChanges, coordinator];

@@ -1,9 +1,12 @@
-/** `quorate check`: verifies a stopped node's data directory and suggests next steps. */
+/** `quorate check`, which verifies a stopped node's data directory and suggests next steps, and `quorate reinstate`. */
 
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { explain } from '../../base/observe/explain.ts';
 import { type Membership, membersOf } from '../../consensus/cluster/membership.ts';
-import { StoreInUseError } from '../../consensus/store/errors.ts';
+import { VERSION_2_1 } from '../../consensus/register/version.ts';
+import { DAMAGED_SUFFIX, damagedDirectoryOf } from '../../consensus/store/directory.ts';
+import { isDamage, StoreInUseError } from '../../consensus/store/errors.ts';
 import type { Checked, StoreContents } from '../../consensus/store/offline.ts';
 import { COUNTER_MACHINE } from '../../counter/machine.ts';
 import { formatStale } from './output.ts';
@@ -27,10 +30,23 @@ export async function checkData(id: string, options: CheckOptions): Promise<numb
     );
   });
   const isIntact = checked.damages.length === 0;
-  const advice = isIntact ? adviceForIntact(id, options, checked) : adviceForDamaged(id, options, checked);
+  const adviceFor = id.endsWith(DAMAGED_SUFFIX)
+    ? adviceForSetAside
+    : isIntact
+      ? adviceForIntact
+      : adviceForDamaged;
+  const advice = adviceFor(id, options, checked);
   if (options.json) console.log(JSON.stringify(report(checked, advice)));
   else console.log(formatResult(checked, advice));
   return isIntact ? 0 : 1;
+}
+
+export async function reinstateData(name: string, { data }: CheckOptions): Promise<void> {
+  const id = name.endsWith(DAMAGED_SUFFIX) ? name.slice(0, -DAMAGED_SUFFIX.length) : name;
+  const { reinstateStore } = await import('../../consensus/store/reinstate.ts');
+  await reinstateStore(COUNTER_MACHINE, join(data, id));
+  console.log(`The data in ${join(data, id)} is intact, and is no longer marked as damaged.`);
+  console.log(`Start the node:\n  quorate start ${id} --data ${data}`);
 }
 
 function adviceForIntact(id: string, { data }: CheckOptions, { contents, lack }: Checked): Advice {
@@ -44,35 +60,102 @@ function adviceForIntact(id: string, { data }: CheckOptions, { contents, lack }:
   return [...freeSpaceAdvice(lack), ['Start the node:', `quorate start ${id} --data ${data}`]];
 }
 
-function adviceForDamaged(id: string, { data }: CheckOptions, { contents, lack }: Checked): Advice {
+function adviceForDamaged(id: string, options: CheckOptions, checked: Checked): Advice {
+  const { data } = options;
+  const { directory, contents, lack } = checked;
   const home = join(data, id);
-  const kept = `${home}.damaged`;
+  const kept = `${home}${DAMAGED_SUFFIX}`;
   const { self, others } = addressesOf(contents);
-  const keep: Advice = [...freeSpaceAdvice(lack), ['Move the damaged data aside:', `mv ${home} ${kept}`]];
-  const save = `quorate export --data ${kept} --output left.ndjson`;
-  if (others?.length === 0) {
-    return [
-      ...keep,
-      [
-        'No other node has these counters. Export what is still readable, and compare it with a backup:',
-        save,
-      ],
-    ];
-  }
-  const rest: Advice = [
-    ['If a majority of the nodes is permanently lost, export what is still readable:', save],
+  const start = `quorate start ${id} --data ${data}`;
+  if (others?.length === 0)
+    return [...adviceToReinstate(id, options, checked), ...adviceToRestore(home, checked)];
+  const earlier: Advice = existsSync(damagedDirectoryOf(directory))
+    ? [
+        [
+          `A node repairs itself only once. Check the disk, and then delete ${kept}, or move it to another volume.`,
+        ],
+      ]
+    : [];
+  const repair: Advice = canRepairItself(checked)
+    ? [
+        [
+          `Start the node. It renames this directory to ${kept}, and copies the counters from the other nodes:`,
+          start,
+        ],
+      ]
+    : [
+        ['This node cannot repair itself. Move the damaged data aside:', `mv ${home} ${kept}`],
+        ['Start the node with an empty data directory:', start],
+        [
+          'Add it back to the cluster as a replacement:',
+          `quorate members replace ${self} ${self} --node ${others?.[0] ?? 'ANOTHER-NODE'}`,
+        ],
+      ];
+  return [
+    ...freeSpaceAdvice(lack),
+    ...earlier,
+    ...repair,
+    ...adviceToReinstate(id, options, checked),
+    ...adviceToRestore(kept, checked),
+  ];
+}
+
+function canRepairItself({ contents, damages }: Checked): boolean {
+  // If nothing can be read, the format is unknown. A node that can't repair itself says so when it starts.
+  if (contents === null) return damages.some(isDamage);
+  const { damage, isDoubtful, rejection } = contents.identification;
+  if (contents.format < VERSION_2_1 || rejection !== null) return false;
+  return damage === undefined ? damages.some(isDamage) : !isDoubtful;
+}
+
+/** `id` ends with DAMAGED_SUFFIX. */
+function adviceForSetAside(id: string, options: CheckOptions, checked: Checked): Advice {
+  const { contents } = checked;
+  const { others } = addressesOf(contents);
+  const forget = `quorate members forget ${contents?.identification.identity ?? 'ITS-ID'} --node ${others?.[0] ?? 'ANOTHER-NODE'}`;
+  const pending: Advice = contents?.pending.counters
+    ? [
+        [
+          'The cluster may or may not have counted the pending increments above. Add those that your own records show to be missing.',
+        ],
+      ]
+    : [];
+  const cleanup: Advice = [
+    ...pending,
+    ['If `quorate members` still lists this store as a departing node, stop waiting for it:', forget],
+    ['Once `quorate status` shows that all nodes are ready, check the disk, and delete this directory.'],
   ];
   return [
+    ...(others?.length === 0 ? [] : cleanup),
+    ...adviceToReinstate(id.slice(0, -DAMAGED_SUFFIX.length), options, checked),
+    ...adviceToRestore(join(options.data, id), checked),
+  ];
+}
+
+function adviceToReinstate(id: string, { data }: CheckOptions, { isOnlyMarked }: Checked): Advice {
+  if (!isOnlyMarked) return [];
+  const sentence =
+    'Every record is intact now, but a failing disk can return different bytes each time. If you are sure that this was a ' +
+    'false alarm, and the cluster has not replaced the node yet, stop the node and run:';
+  return [[sentence, `quorate reinstate ${id} --data ${data}`]];
+}
+
+function adviceToRestore(directory: string, { contents }: Checked): Advice {
+  if (contents === null) return [];
+  const { self, others } = addressesOf(contents);
+  const cause =
+    others?.length === 0
+      ? 'No other node has these counters, so'
+      : 'If half or more of the nodes are damaged,';
+  return [
     [
-      'Do not start the node with this data, or increments could be lost. The other nodes have every committed write.',
+      `${cause} the cluster needs a restore. Stop all nodes, and export what each one can still read:`,
+      `quorate export --data ${directory} --output left.ndjson`,
     ],
-    ...keep,
-    ['Start the node with an empty data directory:', `quorate start ${id} --data ${data}`],
     [
-      'Add it back to the cluster as a replacement:',
-      `quorate members replace ${self} ${self} --node ${others?.[0] ?? 'ANOTHER-NODE'}`,
+      'Then start them with empty data directories, and restore the latest export or backup (see docs/operations.md#half-of-the-nodes-are-damaged):',
+      `quorate restore left.ndjson --members ${others === null ? 'ADDRESSES' : [self, ...others].sort().join(',')}`,
     ],
-    ...(contents === null ? [] : rest),
   ];
 }
 
@@ -109,19 +192,25 @@ function report({ directory, lastWritten, contents, ...checked }: Checked, advic
     counters: contents?.counters ?? null,
     keys: contents?.keys ?? null,
     pending,
+    pendingByCounter:
+      contents?.pendingByCounter.map(([counter, sum]) => ({ counter, sum: String(sum) })) ?? null,
     next: advice.map((step) => step.join(' ')),
   };
 }
 
 function formatResult(checked: Checked, advice: Advice): string {
-  const { directory, damages, moreDamages } = checked;
+  const { directory, damages, moreDamages, isOnlyMarked } = checked;
   const more = moreDamages === 0 ? [] : [`  and ${moreDamages} more`];
   const verdict =
     damages.length === 0
       ? [`The data in ${directory} is intact.`]
-      : [`The data in ${directory} is damaged:`, ...damages.map((damage) => `  ${explain(damage)}`), ...more];
+      : [
+          `The data in ${directory} is ${isOnlyMarked ? 'marked as ' : ''}damaged:`,
+          ...damages.map((damage) => `  ${explain(damage)}`),
+          ...more,
+        ];
   const steps = advice.map(([sentence, command]) => (command ? `${sentence}\n  ${command}` : sentence));
-  return [verdict.join('\n'), formatDoubts(checked), formatDetails(checked), ...steps]
+  return [verdict.join('\n'), formatDoubts(checked), formatDetails(checked), formatPending(checked), ...steps]
     .filter((part) => part !== '')
     .join('\n\n');
 }
@@ -133,6 +222,16 @@ function formatDoubts({ contents, damages, torn, stale }: Checked): string {
     return `${explain(torn)}.\n${harmless}\n${formatStale(stale)}`;
   }
   return contents === null || damages.length === 0 ? '' : formatStale(stale);
+}
+
+/** Only for data that its node won't submit by itself. */
+function formatPending({ directory, contents, damages }: Checked): string {
+  const pending = contents?.pendingByCounter ?? [];
+  if (pending.length === 0 || (damages.length === 0 && !directory.endsWith(DAMAGED_SUFFIX))) return '';
+  return [
+    'Pending increments:',
+    ...pending.map(([counter, sum]) => `  ${JSON.stringify(counter)}  ${sum}`),
+  ].join('\n');
 }
 
 function formatDetails({ lastWritten, contents }: Checked): string {

@@ -13,6 +13,12 @@ export class CommandFailure extends Error {
   }
 }
 
+/** The exit code of a node whose disk is full, has failed or is damaged. */
+export const STORE_FAILED = 74;
+
+/** A node refuses to start on damaged data. It exits like one that has found damage while it was running. */
+export class DamagedDataFailure extends Error {}
+
 /** With --json, a usage error is reported in the same format as any other failure. */
 export function reportUsageError(text: string, write: (text: string) => void): void {
   write(text);
@@ -29,7 +35,7 @@ export function runProgram(program: Command): void {
     console.error(`${program.name()}: ${explain(error)}`);
     const outcome = error instanceof CommandFailure ? error.kind : 'not changed';
     if (isJson) console.log(JSON.stringify({ outcome, error: explain(error) }));
-    process.exit(EXIT_CODES[outcome]);
+    process.exit(error instanceof DamagedDataFailure ? STORE_FAILED : EXIT_CODES[outcome]);
   });
 }
 

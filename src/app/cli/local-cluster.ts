@@ -24,6 +24,7 @@ import {
   savePorts,
 } from '../node/local-ports.ts';
 import { DEMO_POLICIES, Demo } from './demo.ts';
+import { STORE_FAILED } from './exit.ts';
 import { introduction } from './introduction.ts';
 import { prepareTraces, traceFileOf } from './local-traces.ts';
 import { onStop } from './run.ts';
@@ -83,6 +84,8 @@ export async function runCluster(options: ClusterOptions): Promise<number> {
     const redis = await redisPorts(options);
     for (const [index, port] of (await httpPorts(options)).entries())
       members.push(spawnMember(index, port, redis[index] ?? 0, directory, settings));
+    for (const index of members.keys())
+      void restartAfterFailure(members, index, directory, settings, stopping.signal);
     const nodes = members.map(({ node }) => node);
     const poll = () => Promise.all(members.map((member) => stateOf(member, nodes, peers.requestPeer)));
     await untilReady(members, poll, stopping.signal);
@@ -172,6 +175,21 @@ function spawnMember(
   return member;
 }
 
+/** A node that finds damage exits, and repairs itself when it starts again. It can do that only once. */
+async function restartAfterFailure(
+  members: LocalMember[],
+  index: number,
+  data: string,
+  options: ClusterOptions,
+  stopping: AbortSignal,
+): Promise<void> {
+  const member = members[index] as LocalMember;
+  await member.exited.catch(() => {});
+  if (stopping.aborted || member.process.exitCode !== STORE_FAILED || member.redisUrl === null) return;
+  const portOf = (url: string) => Number(url.split(':').at(-1));
+  members[index] = spawnMember(index, portOf(member.url), portOf(member.redisUrl), data, options);
+}
+
 /** Also configures a member that has just started listening. */
 async function stateOf(
   member: LocalMember,
@@ -179,8 +197,13 @@ async function stateOf(
   requestPeer: RequestPeer,
 ): Promise<string> {
   if (member.stage === 'listening') {
+    const status = await requestPeer(member.node, '/status', { accept: 'application/json' });
+    // The other members add it back, and it would reject the node list.
+    if (status?.status === 200 && JSON.parse(status.body).awaitsRepair) member.stage = 'configured';
+  }
+  if (member.stage === 'listening') {
     const result = await requestPeer(member.node, '/config', { json: { actors: nodes } });
-    if (result?.status === 200) member.stage = 'configured';
+    if (result?.status === 200 || result?.status === 202) member.stage = 'configured';
     else if (result !== null) throw new Error(`node ${member.id} rejected the configuration: ${result.body}`);
   }
   const response = member.stage === 'configured' ? await requestPeer(member.node, '/readyz') : null;

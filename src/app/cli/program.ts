@@ -84,13 +84,21 @@ function addCheckCommand(program: Command): void {
   const check = program
     .command('check')
     .description("Verify a stopped node's data directory and suggest next steps. Never modifies the data.")
-    .addArgument(idArgument)
+    .addArgument(storeArgument)
     .option(...JSON_FLAG)
     .action(async (id: string, options: CheckOptions) => {
       process.exitCode = await (await import('./check.ts')).checkData(id, options);
     });
+  const reinstate = program
+    .command('reinstate')
+    .description('Put a stopped node back on the data that it marked as damaged, if every record is intact.')
+    .addArgument(storeArgument)
+    .action(async (id: string, options: CheckOptions) =>
+      (await import('./check.ts')).reinstateData(id, options),
+    );
   for (const option of settingOptions('quorate-data')) {
-    if (option.attributeName() === 'data') check.addOption(option);
+    if (option.attributeName() === 'data')
+      for (const command of [check, reinstate]) command.addOption(option);
   }
 }
 

@@ -15,8 +15,8 @@ import { guardMemory } from '../../base/runtime/memory-guard.ts';
 import { nodeCommand, unlessGiven, v8Flags } from '../../base/runtime/node-command.ts';
 import { governYoungGeneration } from '../../base/runtime/young-generation.ts';
 import {
-  CorruptStoreError,
   FullDiskError,
+  isDamage,
   isOutOfSpace,
   StoreError,
   StoreInUseError,
@@ -24,6 +24,7 @@ import {
 } from '../../consensus/store/errors.ts';
 import type { Settings } from '../../service/settings.ts';
 import type { RunningNode } from '../node/node.ts';
+import { DamagedDataFailure, STORE_FAILED } from './exit.ts';
 
 /** A node that isn't listening this long after it has loaded its code logs a warning. */
 const SLOW_START_MS = 10_000;
@@ -40,8 +41,12 @@ const SYSTEMD_ADVICE =
 /** With one of these, the operator sizes the young generation. */
 const SEMI_SPACE_FLAGS = ['--min-semi-space-size', '--max-semi-space-size'];
 
-/** Resolves once the node is listening. The process then runs until it receives a signal or the node fails. */
-export async function runNode(settings: Settings): Promise<Log> {
+/**
+ * Resolves once the node is listening. The process then runs until it receives a signal or the node fails.
+ *
+ * @param hasSupervisor Whether something restarts the process. If not, it restarts itself to repair damage.
+ */
+export async function runNode(settings: Settings, hasSupervisor = true): Promise<Log> {
   for (const flag of unlessGiven(v8Flags(availableCores(), process.versions.node))) setFlagsFromString(flag);
   if (unlessGiven(SEMI_SPACE_FLAGS).length === SEMI_SPACE_FLAGS.length)
     governYoungGeneration(MEMORY.youngBytes);
@@ -73,12 +78,13 @@ export async function runNode(settings: Settings): Promise<Log> {
       (kind) => cause instanceof kind,
     );
     if (!(cause instanceof StoreError) || isOther) throw cause;
-    throw new Error(`${explain(cause)}. For next steps, run: ${check}`);
+    const message = `${explain(cause)}. For next steps, run: ${check}`;
+    throw isDamage(cause) ? new DamagedDataFailure(message) : new Error(message);
   });
   clearTimeout(slowStart);
   // Notify `quorate cluster`, if it is still running, that this node is listening.
   if (process.connected) process.send?.({ redisPort: node.redisPort }, () => {});
-  superviseNode(node, settings, log, check);
+  superviseNode(node, settings, log, check, hasSupervisor);
   guardMemory(MEMORY.limit, log);
   // Log this only after installing the signal handlers, because a reader of the log may send a signal right away.
   log('info', 'started', { loadMs, ...node.started });
@@ -89,8 +95,15 @@ export async function runNode(settings: Settings): Promise<Log> {
 }
 
 /** Exits the process when the node fails, leaves the cluster or receives a signal. */
-function superviseNode(node: RunningNode, settings: Settings, log: Log, check: string): void {
+function superviseNode(
+  node: RunningNode,
+  settings: Settings,
+  log: Log,
+  check: string,
+  hasSupervisor: boolean,
+): void {
   let failure: unknown = null;
+  let isSignaled = false;
   let isStopping = false;
   const stop = async () => {
     if (isStopping) return;
@@ -104,7 +117,8 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, check: s
     );
     const advice = adviceFor(failure, check);
     if (failure !== null) log('error', 'exiting after a failure', { reason: explain(failure), advice });
-    if (hasStopped) process.exit(failure === null ? 0 : 74);
+    if (hasStopped && isDamage(failure) && !hasSupervisor && !isSignaled) restart();
+    if (hasStopped) process.exit(failure === null ? 0 : STORE_FAILED);
     // process.exit() would block on the hung disk.
     drainStdio();
     kill();
@@ -122,15 +136,29 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, check: s
     return stop();
   });
   // It is safe for a second Ctrl-C to kill the node, because everything it acknowledged is durable.
-  onStop(stop, kill);
+  onStop(() => {
+    isSignaled = true;
+    void stop();
+  }, kill);
 }
 
 /** `check` is the command that checks this node's data. */
 function adviceFor(failure: unknown, check: string): string {
   if (isOutOfSpace(failure)) return FULL_DISK_ADVICE;
-  if ([failure, (failure as Error | null)?.cause].some((error) => error instanceof CorruptStoreError))
-    return `This node's data is damaged, and the other nodes continue without it. For the steps to replace it, run: ${check}`;
+  if (isDamage(failure))
+    return (
+      "This node's data is damaged. At its next start, it sets the data aside and copies the counters from the other nodes. " +
+      'If half or more of the nodes are damaged, the cluster needs `quorate export --data` and `quorate restore` instead. ' +
+      `For the details, run: ${check}`
+    );
   return `Check that the disk works and has free space, then restart the node. If that fails, run: ${check}`;
+}
+
+/** Starts over in the same process. This can't loop, because a node refuses to start if it needs a second repair. */
+function restart(): void {
+  drainStdio();
+  const command = nodeCommand();
+  process.execve?.(command[0], [...command, ...process.execArgv, ...process.argv.slice(1)], process.env);
 }
 
 /** Ends the process without waiting for its threads. */

@@ -70,7 +70,8 @@ async function countLive({ cluster: { own } }: View, node: Target): Promise<numb
 function formatStatus(view: View, node: Target, live: number | null): string {
   const findings = diagnose(view);
   const [{ headline, detail, advice }] = findings;
-  if (view.cluster.own.rejectedBy !== undefined) return `${headline}. ${forCommandLine(detail)}\n${advice}`;
+  if (view.cluster.own.rejectedBy !== undefined || view.cluster.own.awaitsRepair)
+    return `${headline}. ${forCommandLine(detail)}\n${advice}`;
   if (view.nodes.length === 0)
     return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}`;
   const { records, keys, clusterVersion, policies } = view.cluster.own;

@@ -23,9 +23,10 @@ import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE } from '../../consensus/engine
 import { Admission, admissionWarnings, logAbandoned } from '../../consensus/membership/admission.ts';
 import { Bootstrap } from '../../consensus/membership/bootstrap.ts';
 import { CloneDetector } from '../../consensus/membership/clone-detection.ts';
+import { Repair } from '../../consensus/membership/repair.ts';
 import { Reachability, readinessOf, reportOf } from '../../consensus/membership/report.ts';
-import type { Readiness } from '../../consensus/membership/results.ts';
-import { LIST_CHANGED } from '../../consensus/membership/results.ts';
+import type { Readiness, RepairCheck } from '../../consensus/membership/results.ts';
+import { awaitingRepair, LIST_CHANGED } from '../../consensus/membership/results.ts';
 import { isHere, linkSettingsOf, locate } from '../../consensus/membership/self-discovery.ts';
 import type { NodeId } from '../../consensus/paxos/ballot.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
@@ -33,7 +34,7 @@ import type { ClusterVersion } from '../../consensus/register/version.ts';
 import type { NodeStore } from '../../consensus/store/store.ts';
 import { clusterOf, type Hello, type LinkSettings } from '../../consensus/transport/hello.ts';
 import type { Links, LinksListener } from '../../consensus/transport/links.ts';
-import { INVITATION_PATH } from '../../consensus/transport/peer-routes.ts';
+import { INVITATION_PATH, type PeerQuery } from '../../consensus/transport/peer-routes.ts';
 import type { ConfigReport, OverloadScope, RedisAddress } from '../../service/api/service.ts';
 import { CounterCore } from '../../service/counter-core.ts';
 import type { Settings } from '../../service/settings.ts';
@@ -80,6 +81,7 @@ export interface ClusterNodeOptions {
   readonly left: () => void;
   /** The address that the server is bound to, with its actual port. */
   readonly listening: () => ListenAddress;
+  readonly repairCheck?: RepairCheck | undefined;
   readonly createLinks: (listener: LinksListener) => Links;
 }
 
@@ -92,6 +94,7 @@ export class ClusterNode {
   readonly clock: ClusterClock;
   readonly #options: ClusterNodeOptions;
   readonly #instance: Instance;
+  readonly #repair: Repair;
   #membership: Membership | null = null;
   #core: CounterCore | null = null;
   #failure: Error | null = null;
@@ -144,6 +147,11 @@ export class ClusterNode {
       rejected: (reason) => this.#leave(reason),
     });
     this.bootstrap = new Bootstrap(this, options);
+    this.#repair = new Repair({
+      predecessor: () => this.bootstrap.predecessor,
+      requestPeer: (...request) => this.links.requestPeer(...request),
+      log: this.#peerLog,
+    });
     this.clock = this.#createClock();
     this.links = options.createLinks({
       up: (peer, hello) => {
@@ -161,6 +169,7 @@ export class ClusterNode {
       receive: (from, messages, acks) => this.#core?.receive(from, messages, acks),
       receiveClock: (from, message) => this.clock.receive(from, message),
       admit: (hello) => {
+        this.#repair.greeted(hello.from);
         const rejection = this.admission.check(hello);
         if (rejection === null) this.#heard(hello);
         return rejection;
@@ -171,10 +180,7 @@ export class ClusterNode {
       },
       clusterState,
       cloneChecked: (id) => this.cloneDetector.checked(id),
-      onQuery: (query) =>
-        query.type === 'cloneCheck'
-          ? this.cloneDetector.answerCheck(query)
-          : this.bootstrap.joinStatus(query.reservedBy),
+      onQuery: (query) => this.#answer(query),
       invited: (invitation) => this.bootstrap.invited(invitation),
     });
   }
@@ -206,6 +212,15 @@ export class ClusterNode {
    */
   get admissionWarnings(): string {
     return this.#membership === null ? '' : admissionWarnings(this.#membership, this.links.helloResults);
+  }
+
+  /** Why this node doesn't serve, if it waits to replace its damaged store. Otherwise null. */
+  get repairReason(): string | null {
+    const { predecessor } = this.bootstrap;
+    if (predecessor === null) return null;
+    const { obstacle } = this.#repair;
+    const latest = obstacle === null ? '' : `. The last attempt to rejoin failed: ${obstacle}`;
+    return `this node ${awaitingRepair(predecessor)}${latest}`;
   }
 
   /** Null if this node has no core. */
@@ -256,6 +271,7 @@ export class ClusterNode {
     this.links.tick();
     this.clock.tick();
     this.admission.claims.tick();
+    this.#repair.tick();
   }
 
   /** Rejoins the cluster if the store holds a configuration. Rejects if another process is running as this node. */
@@ -350,6 +366,17 @@ export class ClusterNode {
   /** Messages for operators identify nodes by address, not by ID. */
   addressOf(node: NodeId): Address {
     return this.#membership === null ? node : (memberNamed(this.#membership, node)?.address ?? node);
+  }
+
+  #answer(query: PeerQuery) {
+    switch (query.type) {
+      case 'cloneCheck':
+        return this.cloneDetector.answerCheck(query);
+      case 'joinStatus':
+        return this.bootstrap.joinStatus(query.reservedBy);
+      case 'repair':
+        return this.bootstrap.repair(query.id);
+    }
   }
 
   #createClock(): ClusterClock {

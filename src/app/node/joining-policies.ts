@@ -30,9 +30,18 @@ export async function comparePolicies(
     const cause = response === null ? 'did not respond' : `returned ${response.status}`;
     return unavailable(`${address} ${cause} when it was asked for its policies; nothing was changed`);
   }
-  if (status.policies === policies) return null;
+  return compareDigests(address, status.policies, policies);
+}
+
+/** Returns null if the node at `address`, whose policies have the digest `theirs`, has the cluster's `policies`. */
+export function compareDigests(
+  address: Address,
+  theirs: string | null,
+  policies: string,
+): ConfigResult | null {
+  if (theirs === policies) return null;
   return conflict(
-    `${address} has other policies (${status.policies ?? 'none'}) than the cluster (${policies}), so its writes could go unbilled: ` +
+    `${address} has other policies (${theirs ?? 'none'}) than the cluster (${policies}), so its writes could go unbilled: ` +
       'give it the same policy file, and check with `quorate status` that the members have accepted theirs; nothing was changed',
   );
 }

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
+import { access as accessFile } from 'node:fs/promises';
 import type { Agent } from 'node:http';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { BUSY_UTILIZATION, HISTORY_INTERVAL_MS, TICK_MS, TOP_INTERVAL_MS } from '../../base/limits.ts';
 import { Resolver } from '../../base/net/resolver.ts';
@@ -15,10 +16,16 @@ import { maxDescriptors, warnOfAddressSpace } from '../../base/runtime/ulimit.ts
 import { type CredentialPeers, CredentialReloader } from '../../base/security/credential-reload.ts';
 import type { Security } from '../../base/security/security.ts';
 import { hostAndPort, type ListenAddress, nodeEndpoint } from '../../consensus/cluster/addresses.ts';
-import { archiveDirectory, freeBytes, usedBytes } from '../../consensus/store/directory.ts';
+import {
+  archiveDirectory,
+  damagedDirectoryOf,
+  freeBytes,
+  usedBytes,
+} from '../../consensus/store/directory.ts';
 import { StoreInUseError } from '../../consensus/store/errors.ts';
 import { JOURNAL_BYTES } from '../../consensus/store/journal.ts';
 import { openLmdbStore, type ScrubbedStore } from '../../consensus/store/lmdb-store.ts';
+import { openOrRepair } from '../../consensus/store/repair.ts';
 import { SCRUB_INTERVAL_MS } from '../../consensus/store/scrubber.ts';
 import type { NodeStore } from '../../consensus/store/store.ts';
 import { Links } from '../../consensus/transport/links.ts';
@@ -61,6 +68,8 @@ const EVICTED_ADVICE =
   'HTTP connections are buffering too much data. Look for clients that send slowly or do not read their responses.';
 const GRPC_ADVICE = 'Look for clients that leave calls unfinished or do not read their responses.';
 const OUTPUT_ADVICE = 'The client must read replies while it sends, or use shorter pipelines.';
+const REPAIR_ADVICE =
+  'This node copies the counters from the other nodes, and then serves again. Check its disk, and see docs/operations.md#damaged-data.';
 const TRACE_ADVICE = 'The node keeps running, but tracing has stopped.';
 const SLOW_DISK_ADVICE =
   'Writes are waiting for this disk. Check whether it is failing or something else is writing to it. The node exits if a write takes 10 s.';
@@ -108,7 +117,9 @@ export async function startNode(
   const tokenFile = settings.tokens === undefined ? null : await TokenReloader.start(settings.tokens, log);
   const access = tokenFile?.tokens ?? NO_TOKENS;
   phases.end('credentials');
-  const { store, damaged } = await openStore(directory, settings, log, metrics, phases);
+  // An embedded node has to be ready when it has started, and usually has no peers to copy from.
+  const open = isEmbedded ? openLmdbStore : openOrRepair;
+  const { store, damaged } = await openStore(open, directory, settings, log, metrics, phases);
   const trace = openTrace(settings, store.incarnation, log);
   const [failed, left] = [Promise.withResolvers<Error>(), Promise.withResolvers<void>()];
   let hasLeft = false;
@@ -264,6 +275,11 @@ async function measureDisk(directory: string, metrics: Metrics): Promise<number 
     freeBytes(directory).catch(() => null),
   ]);
   metrics.disk = { used, free };
+  const kept = damagedDirectoryOf(directory);
+  metrics.damagedData = await accessFile(kept).then(
+    () => basename(kept),
+    () => null,
+  );
   return free;
 }
 
@@ -490,7 +506,14 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
 }
 
 /** Opens the store, waiting for the lock if this node's previous process is still shutting down. */
-async function openStore(directory: string, settings: Settings, log: Log, metrics: Metrics, phases: Phases) {
+async function openStore(
+  open: typeof openOrRepair,
+  directory: string,
+  settings: Settings,
+  log: Log,
+  metrics: Metrics,
+  phases: Phases,
+) {
   const deadline = performance.now() + LOCK_TIMEOUT_MS;
   const throttledLog = throttled(log);
   const wrote = (milliseconds: number, bytes: number) => {
@@ -510,7 +533,9 @@ async function openStore(directory: string, settings: Settings, log: Log, metric
   const journalBytes = Math.min(JOURNAL_BYTES, MEMORY.journalBytes);
   for (let attempt = 1; ; attempt += 1) {
     try {
-      const store = await openLmdbStore({
+      const store = await open({
+        setAside: (damage, kept) =>
+          log('error', 'damaged data set aside', { reason: explain(damage), kept, advice: REPAIR_ADVICE }),
         machine: COUNTER_MACHINE,
         endPhase: phases.end,
         damaged: damaged.resolve,

@@ -66,7 +66,7 @@ import type { Settings } from '../../service/settings.ts';
 import { PolicyMetrics } from '../../service/statistics/policy-metrics.ts';
 import { ClusterNode, type ClusterNodeOptions, ISOLATION_GRACE_TICKS } from './cluster-node.ts';
 import { HealthLog } from './health.ts';
-import { comparePolicies } from './joining-policies.ts';
+import { compareDigests, comparePolicies } from './joining-policies.ts';
 import { handOver, leaderLog, moveLeader } from './leadership.ts';
 import { Watches } from './watches.ts';
 
@@ -100,6 +100,7 @@ export interface ServedNode
       ClusterNode,
       'failure' | 'readiness' | 'report' | 'admissionWarnings' | 'isConnecting' | 'reportOverload'
     > {
+  readonly repairReason?: ClusterNode['repairReason'];
   readonly links: Pick<ClusterNode['links'], 'requestPeer'>;
   readonly clock: ClusterTime & ClockStatus;
   readonly bootstrap: Pick<ClusterNode['bootstrap'], 'configure' | 'inactiveReason'>;
@@ -117,7 +118,21 @@ interface ServiceOptions {
 }
 
 export function createService(options: ClusterNodeOptions & Pick<ServiceOptions, 'policyMetrics'>): Service {
-  return new Service(new ClusterNode(options), options);
+  const repairCheck: ClusterNodeOptions['repairCheck'] = {
+    fingerprint: () => service.policies?.digest ?? null,
+    veto(address, theirs) {
+      const digest = billingDigest(service.policies);
+      return digest === null ? null : compareDigests(address, theirs, digest);
+    },
+  };
+  const service: Service = new Service(new ClusterNode({ ...options, repairCheck }), options);
+  return service;
+}
+
+/** The digest that a joining node's policies must have, or null if none of these policies bills. */
+function billingDigest(policies: Policies | null): string | null {
+  const isBilling = policies?.all.some(({ billingUnit, mode }) => billingUnit !== null && mode !== 'shadow');
+  return policies !== null && isBilling ? policies.digest : null;
 }
 
 type ReportRequest = BackupRequest & { readonly type: 'report' };
@@ -378,14 +393,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   configure(request: ConfigRequest): Promise<ConfigResult> {
-    const { policies } = this;
-    const isBilling = policies?.all.some(
-      ({ billingUnit, mode }) => billingUnit !== null && mode !== 'shadow',
-    );
+    const digest = billingDigest(this.policies);
     const { bootstrap, links } = this.node;
-    if (policies === null || !isBilling) return bootstrap.configure(request);
-    const checkJoining = (address: Address) =>
-      comparePolicies(links, address, policies.digest, request.authorization);
+    if (digest === null) return bootstrap.configure(request);
+    const checkJoining = (address: Address) => comparePolicies(links, address, digest, request.authorization);
     return bootstrap.configure({ ...request, checkJoining });
   }
 
@@ -420,7 +431,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     const { failure, readiness } = this.node;
     if (failure !== null) return { ready: false, reason: storeFailed(failure) };
     if (readiness === null) {
-      const absent = { ready: false, reason: this.#unavailableReason };
+      const repair = this.node.repairReason ? { awaitsRepair: true as const } : {};
+      const absent = { ready: false, reason: this.#unavailableReason, ...repair };
       const { rejection } = this.node.admission;
       if (rejection !== null) return { ...absent, code: 'node-rejected', rejectedBy: rejection.by };
       return this.node.bootstrap.inactiveReason === null ? { ...absent, code: 'not-configured' } : absent;
@@ -538,7 +550,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   /** Why `#servingCore` is null. */
   get #unavailableReason(): string {
     if (this.#isRestoring) return RESTORING;
-    return this.node.admission.rejection?.reason ?? this.node.bootstrap.inactiveReason ?? UNCONFIGURED;
+    const { repairReason, admission, bootstrap } = this.node;
+    return repairReason ?? admission.rejection?.reason ?? bootstrap.inactiveReason ?? UNCONFIGURED;
   }
 
   /** Fails the readiness check, so that load balancers stop sending requests, and hands over the leadership. */

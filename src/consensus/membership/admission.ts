@@ -29,6 +29,7 @@ import {
   TOO_EARLY,
 } from '../transport/hello.ts';
 import type { CloneDetector } from './clone-detection.ts';
+import { awaitingRepair } from './results.ts';
 
 /** How long another cluster's claim on this node is reported after its last hello. It exceeds any gossip interval. */
 export const CLAIM_TTL_TICKS = ticks(30_000);
@@ -193,12 +194,15 @@ export class Admission {
     const isOldCopy = known?.identity === store.identity;
     const empty = isOldCopy ? 'restart it with an empty data directory and ' : '';
     // The message names both nodes, because both of them log it.
-    const reason =
+    const lost =
       `${to} ${cause}. It was rejected by ${by} and no longer participates in the cluster. ` +
       `If its latest data still exists, restart it with that data. Otherwise, ${empty}` +
       `run: quorate members replace ${to} ${to} --node ${by}`;
+    // The replacement of a damaged store expects this, and needs no operator.
+    const predecessor = membership() === null ? store.predecessor : undefined;
+    const reason = predecessor === undefined ? lost : `${to} ${awaitingRepair(predecessor)}`;
     this.#rejection = { by, reason, isOldCopy };
-    log('error', 'rejected', { reason });
+    log(predecessor === undefined ? 'error' : 'info', 'rejected', { reason });
     store.setRejection(this.#rejection).catch((error: unknown) => {
       log('error', 'rejection not saved', { reason: explain(error), advice: DISK_ADVICE });
     });

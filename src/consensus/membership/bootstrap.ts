@@ -1,5 +1,6 @@
 /** Configures this node, either from an operator's POST /config or from a configured node's invitation. */
 
+import type { Log } from '../../base/observe/log.ts';
 import type { ListenAddress } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import {
@@ -14,15 +15,22 @@ import {
 } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { LATEST_VERSION, OLDEST_VERSION } from '../register/version.ts';
-import type { NodeStore } from '../store/store.ts';
+import type { NodeStore, Predecessor } from '../store/store.ts';
 import { FOREIGN, type LinkRejection } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
-import type { Invitation, JoinStatus } from '../transport/peer-routes.ts';
+import type { Invitation, JoinStatus, RepairResult } from '../transport/peer-routes.ts';
 import { type Admission, checkVersion, hasVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
-import { DECISION_TIMEOUT_MS, isSame, joinStatusOf, Reconfiguration, relay } from './reconfiguration.ts';
-import type { ConfigRequest, ConfigResult } from './results.ts';
-import { storeFailed, unavailable } from './results.ts';
+import {
+  DECISION_TIMEOUT_MS,
+  isSame,
+  joinStatusOf,
+  Reconfiguration,
+  relay,
+  replaceableVoter,
+} from './reconfiguration.ts';
+import type { ConfigRequest, ConfigResult, RepairCheck } from './results.ts';
+import { awaitingRepair, conflict, storeFailed, unavailable } from './results.ts';
 import { identify, sameNode } from './self-discovery.ts';
 
 const HAS_CONFIG: LinkRejection = { status: 200, reason: 'this node is already configured' };
@@ -46,6 +54,8 @@ interface BootstrapOptions {
   readonly store: NodeStore;
   /** The address that the server is bound to, with its actual port. */
   readonly listening: () => ListenAddress;
+  readonly log: Log;
+  readonly repairCheck?: RepairCheck | undefined;
 }
 
 export class Bootstrap {
@@ -58,6 +68,8 @@ export class Bootstrap {
    * The node that is about to add this one to its cluster. Until the reservation expires, this node won't bootstrap.
    */
   #reserved: { readonly by: Address; readonly until: number } | null = null;
+  /** The voters whose repair this node is handling, so that repeated queries don't pile up. */
+  readonly #repairing = new Set<NodeId>();
 
   constructor(node: Host, options: BootstrapOptions) {
     this.#node = node;
@@ -98,6 +110,11 @@ export class Bootstrap {
       : 'this node is starting and has not determined its address yet';
   }
 
+  /** The damaged store that this node's store is waiting to replace, or null. */
+  get predecessor(): Predecessor | null {
+    return this.#node.membership === null ? (this.#store.predecessor ?? null) : null;
+  }
+
   /** Resolves when all queued requests have completed. */
   get idle(): Promise<unknown> {
     return this.#last;
@@ -124,13 +141,46 @@ export class Bootstrap {
     }
     const address = core?.members.membership.address ?? null;
     const epoch = core?.members.membership.configuration.epoch ?? 0;
+    const { predecessor } = this;
+    const replacement = predecessor && {
+      id: this.#store.identity,
+      predecessor: predecessor.id,
+      drainedAt: predecessor.drainedAt,
+      fingerprint: this.#options.repairCheck?.fingerprint() ?? null,
+    };
     return {
       address,
       obstacle,
       isOldCopy: admission.rejection?.isOldCopy === true,
       epoch,
       supportedVersion: LATEST_VERSION,
+      ...(replacement && { replacement }),
     };
+  }
+
+  /** Handles a query to replace the damaged voter `id`. */
+  async repair(id: NodeId): Promise<RepairResult> {
+    if (this.#repairing.has(id)) return { obstacle: 'an earlier request is still in progress' };
+    this.#repairing.add(id);
+    const failure = await this.#repair(id).finally(() => this.#repairing.delete(id));
+    return { obstacle: failure !== null && 'reason' in failure ? failure.reason : null };
+  }
+
+  async #repair(id: NodeId): Promise<ConfigResult | null> {
+    const { core, links } = this.#node;
+    if (core === null) return unavailable('the node that was asked is not a member');
+    const voter = replaceableVoter(core, id);
+    if ('type' in voter) return voter;
+    // Without peer authentication, anyone can send the query. Only the node at the voter's address can give up that voter.
+    const { address } = voter;
+    const replacement = (await joinStatusOf(links, address, null))?.replacement;
+    if (replacement?.predecessor !== id) return conflict(`${address} did not confirm that it is damaged`);
+    const { repairCheck, log } = this.#options;
+    const failure =
+      repairCheck?.veto(address, replacement.fingerprint) ??
+      (await this.#enqueue(() => this.#reconfiguration().replaceDamaged(replacement)));
+    if (failure === null) log('warn', 'damaged node replaced', { peer: address, store: id });
+    return failure;
   }
 
   /**
@@ -158,6 +208,10 @@ export class Bootstrap {
     if (node.failure !== null) return unavailable(storeFailed(node.failure));
     if (this.inactiveReason !== null) return unavailable(this.inactiveReason);
     if (!this.#canBootstrap(request)) return this.#change(request);
+    // Otherwise two damaged nodes and a startup script would serve an empty database.
+    const { predecessor } = this.#store;
+    if (predecessor !== undefined && backup === undefined)
+      return conflict(`nothing was changed, because this node ${awaitingRepair(predecessor)}`);
     const rejectedBy = node.admission.rejection === null ? [] : [node.admission.rejection.by];
     await node.admission.begin(addresses);
     if (node.admission.rejection !== null) return rejected(node);
@@ -208,14 +262,18 @@ export class Bootstrap {
   async #change(request: ConfigRequest): Promise<ConfigResult> {
     const node = this.#node;
     if (request.backup !== undefined) return repeatedRestore(node.membership as Membership, request.backup);
-    const reconfiguration = new Reconfiguration({
+    return this.#reconfiguration().change(request);
+  }
+
+  #reconfiguration(): Reconfiguration {
+    const node = this.#node;
+    return new Reconfiguration({
       links: node.links,
       greet: async (addresses) => {
         if (node.membership !== null) await node.greet(node.membership, addresses);
       },
       core: () => node.core,
     });
-    return reconfiguration.change(request);
   }
 
   async #invited({ address, from, ...state }: Invitation): Promise<LinkRejection> {
@@ -228,6 +286,14 @@ export class Bootstrap {
       if (from !== undefined) node.admission.checkListed(state, from, address);
       return { status: 409, reason: `that configuration lists a different node at ${address}` };
     }
+    // The damaged store's own cluster may have been created from a backup too, and is not a new restore.
+    const { predecessor } = this.#store;
+    if (
+      epoch === 1 &&
+      predecessor !== undefined &&
+      Object.values(state.stores).flat().includes(predecessor.id)
+    )
+      return { status: 409, reason: `${address} ${awaitingRepair(predecessor)}` };
     const { rejection } = node.admission;
     if (rejection?.isOldCopy) return { status: 409, reason: rejection.reason };
     const obstacle = epoch === 1 || wasMember(node.membership, state) ? null : this.#obstacle();

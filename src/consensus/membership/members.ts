@@ -9,7 +9,13 @@ import {
   type View,
   viewOf,
 } from '../cluster/configuration.ts';
-import { type GossipState, type Membership, mergeGossip, NO_GOSSIP } from '../cluster/membership.ts';
+import {
+  type GossipState,
+  type Membership,
+  mergeGossip,
+  NO_GOSSIP,
+  type PeerMemory,
+} from '../cluster/membership.ts';
 import type { MemberMessage } from '../cluster/messages.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { NodeId } from '../paxos/ballot.ts';
@@ -52,6 +58,8 @@ export interface LocalNode {
   readonly version: ClusterVersion;
   readonly impairment: string | null;
   readonly freshness: Freshness;
+  /** The last instance of `node` that was connected, or null if it has never connected. */
+  instanceOf(node: NodeId): PeerMemory | null;
   propose(change: NodeChange): void;
   receive(from: NodeId, messages: readonly MemberMessage[]): void;
 }

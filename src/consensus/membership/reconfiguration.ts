@@ -18,7 +18,7 @@ import { type KnownNode, type Membership, membersOf } from '../cluster/membershi
 import { tryParseJson } from '../codec/configuration.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
-import { type ClusterVersion, LATEST_VERSION } from '../register/version.ts';
+import { type ClusterVersion, LATEST_VERSION, VERSION_2_1 } from '../register/version.ts';
 import { FORBIDDEN, type HelloResult } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { RequestPeer } from '../transport/peer-client.ts';
@@ -107,6 +107,31 @@ export class Reconfiguration {
   }
 
   /**
+   * Replaces one damaged voter with the new store at its address. Unlike `change`, it probes no other address: a node whose disk is
+   * only unmounted would look new too. Resolves with null once the change is chosen.
+   */
+  async replaceDamaged({ id, predecessor, drainedAt }: Replacement): Promise<ConfigResult | null> {
+    const core = this.#options.core();
+    if (core === null) return unavailable('this node has left the cluster');
+    const damaged = replaceableVoter(core, predecessor);
+    if ('type' in damaged) return damaged;
+    const { membership } = core.members;
+    if (isRemoved(membership, id))
+      return needsEmptyStore(damaged.address, 'was previously removed from this cluster');
+    const members = membersOf(membership).voters.map((voter) => ({
+      address: voter.address,
+      id: voter.name === predecessor ? id : voter.id,
+    }));
+    const joining = [damaged.address];
+    const responded = core.alive.size + 1;
+    const found = { members, responded, awaited: joining, joining, isUnchanged: false, hasMoved: false };
+    // If this node has seen a later write of the old store, that write may have been a pending increment.
+    const isDrained = drainedAt !== null && drainedAt >= (core.instanceOf(predecessor)?.position ?? 0);
+    const change = { voters: members, drained: isDrained ? [predecessor] : [] };
+    return this.#decide(core, membership.configuration.epoch, found, change, {});
+  }
+
+  /**
    * Waits for the awaited nodes and all other reachable voters to finish the state transfer. Returns false on
    * timeout.
    */
@@ -149,7 +174,7 @@ export class Reconfiguration {
     epoch: number,
     found: ProbeResult,
     change: NodeChange,
-    request: ConfigRequest,
+    request: Pick<ConfigRequest, 'checkJoining'>,
   ): Promise<ConfigResult | null> {
     // A competing change may be chosen during any await. Proposing after that would undo it.
     const isDecided = () => core.members.membership.configuration.epoch > epoch;
@@ -172,6 +197,20 @@ export class Reconfiguration {
     if (areForgotten && isSame(idsOf(voters), idsOf(change.voters))) return null;
     return conflict(`another change was committed first: the members are ${listOf(voters)}`);
   }
+}
+
+type Replacement = NonNullable<JoinStatus['replacement']>;
+
+/** The voter `id` if this node can coordinate its repair, and otherwise why it can't. */
+export function replaceableVoter(core: LocalNode, id: NodeId): KnownNode | ConfigResult {
+  const { membership } = core.members;
+  const { voters } = membersOf(membership);
+  const voter = voters.find(({ name }) => name === id);
+  if (voter === undefined) return conflict(`the damaged store ${id} is not a voter`);
+  if (core.alive.has(id)) return conflict(`the store ${id} is still running at ${voter.address}`);
+  if (!voters.some(({ name }) => name === membership.self))
+    return unavailable(`${membership.address} was removed from the cluster`);
+  return core.version >= VERSION_2_1 ? voter : conflict('the cluster version is still 2.0');
 }
 
 /** A typo or a stale script must not be enough to remove most of a cluster: removed nodes cannot rejoin. */
@@ -323,7 +362,7 @@ async function latestEpoch(
 
 /** Returns null if the application admits all of the `joining` nodes. */
 async function vetoOf(
-  { checkJoining }: ConfigRequest,
+  { checkJoining }: Pick<ConfigRequest, 'checkJoining'>,
   joining: readonly Address[],
 ): Promise<ConfigResult | null> {
   if (checkJoining === undefined) return null;

@@ -3,6 +3,7 @@ import { AssertionFailure } from '../../base/assert.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+import type { Predecessor } from '../store/store.ts';
 
 /** The request changed nothing, and a retry may succeed. */
 interface Unserved {
@@ -51,6 +52,14 @@ export interface ConfigRequest {
   readonly checkJoining?: ((address: Address) => Promise<ConfigResult | null>) | undefined;
 }
 
+/** The application's veto on a repair. Unlike `checkJoining`, it has no operator's token with which to ask the new node. */
+export interface RepairCheck {
+  /** Describes the settings that a replacement must share with the members, in at most 256 characters. */
+  fingerprint(): string | null;
+  /** Returns null to admit the node at `address`, whose fingerprint is `theirs`. */
+  veto(address: Address, theirs: string | null): ConfigResult | null;
+}
+
 /** The cluster's members, and each one's progress with the last membership change. */
 export interface MemberReport {
   readonly actors: readonly Address[];
@@ -93,11 +102,23 @@ export interface Readiness {
   readonly rejectedBy?: Address;
   /** A node of another cluster that lists this node as a member and has recently tried to connect. */
   readonly claimedBy?: Address;
+  /** Set while this node has set its damaged data aside, and the cluster has not replaced it yet. */
+  readonly awaitsRepair?: true;
 }
 
 /** Appended to every error about a missing majority. */
 export const SEE_RECOVERY =
   'if a majority is permanently lost, see docs/backup.md#recover-from-a-lost-majority';
+
+/** Why a node with a new store in place of a damaged one doesn't serve, phrased to follow its name. The dashboard looks for "found damage". */
+export function awaitingRepair({ directory }: Predecessor): string {
+  return (
+    `found damage in its data, and has moved it to ${directory}. It rejoins by itself as soon as a majority of the nodes is ` +
+    'intact and connected. If half or more are damaged, the cluster needs a restore: stop all nodes, run ' +
+    `\`quorate export --data\` on ${directory} and on the data of each other node, and then \`quorate restore\`. ` +
+    'See docs/operations.md#half-of-the-nodes-are-damaged'
+  );
+}
 
 export const RESTORING =
   'the cluster is being restored from a backup, and serves no client until `quorate restore` has finished';

@@ -14,7 +14,7 @@ import { Contents } from './contents.ts';
 import { LEAVES_AT_STARTUP, LEAVES_AT_STARTUP_MS, verifyDataFile } from './data-file.ts';
 import { type Database, type DatabaseOptions, openDatabase } from './database.ts';
 import { assertFreeSpace, freeBytes } from './directory.ts';
-import { StoreError, withoutManifest } from './errors.ts';
+import { DamageError, StoreError, withoutManifest } from './errors.ts';
 import { freeListDamage } from './free-list.ts';
 import {
   FIRST_GENERATION,
@@ -50,7 +50,7 @@ interface OpeningOptions {
   readonly onDamage: OnDamage;
 }
 
-/** Never repairs damaged data, because a repair could lose Paxos promises. */
+/** Never mends damaged data, because that could lose Paxos promises. repair.ts replaces the whole store instead. */
 export async function openDataDirectory(
   file: string,
   manifest: Manifest,
@@ -60,7 +60,8 @@ export async function openDataDirectory(
   const directory = dirname(file);
   const existing = manifest.read();
   if (existing === null && existsSync(file)) throw withoutManifest(file);
-  if (existing?.damage !== undefined) throw new StoreError(existing.damage);
+  if (existing?.damage !== undefined)
+    throw existing.isDoubtful ? new StoreError(existing.damage) : new DamageError(existing.damage);
   const before = existing?.state === 'ready' ? existing : await create(file, manifest, journalBytes, machine);
   const { identity } = before;
   const deadline = performance.now() + LEAVES_AT_STARTUP_MS;
@@ -156,7 +157,8 @@ async function create(
 ): Promise<Identification> {
   const directory = dirname(file);
   const identity = randomUUID();
-  const identification = { identity, incarnation: 0, rejection: null };
+  const predecessor = manifest.read()?.predecessor;
+  const identification = { identity, incarnation: 0, rejection: null, ...(predecessor && { predecessor }) };
   await manifest.write({ ...identification, state: 'creating' });
   await rm(file, { force: true });
   await rm(`${file}-lock`, { force: true });

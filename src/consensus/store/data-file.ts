@@ -4,7 +4,7 @@
  * use, except for the leaves of a large file at startup. It assumes LMDB data version 2, 64-bit, little-endian.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { StoreError } from './errors.ts';
+import { DamageError, StoreError } from './errors.ts';
 
 const MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
@@ -87,6 +87,8 @@ export function verifyDataFile(name: string, extent: Extent = {}): Layout {
     return verify({ name, descriptor, bytes: fstatSync(descriptor).size }, extent);
   } catch (cause) {
     if (cause instanceof StoreError) throw cause;
+    // An offset that leads out of its page.
+    if (cause instanceof RangeError) throw corruption(name, `it cannot be read: ${cause.message}`);
     throw corruption(name, 'it cannot be read', { cause });
   } finally {
     closeSync(descriptor);
@@ -255,5 +257,5 @@ function readInto(buffer: Buffer, file: DataFile, offset: number): Buffer {
 }
 
 export function corruption(name: string, what: string, options?: ErrorOptions): StoreError {
-  return new StoreError(`${name}: the data file is damaged: ${what}`, options);
+  return new DamageError(`${name}: the data file is damaged: ${what}`, options);
 }

@@ -34,6 +34,13 @@ export async function syncDirectory(directory: string): Promise<void> {
   }
 }
 
+export const DAMAGED_SUFFIX = '.damaged';
+
+/** Where a repair keeps the damaged store of `directory`. */
+export function damagedDirectoryOf(directory: string): string {
+  return `${resolve(directory)}${DAMAGED_SUFFIX}`;
+}
+
 /** Renames a closed store's directory to `DIRECTORY.removed`, replacing any earlier archive. */
 export async function archiveDirectory(path: string): Promise<void> {
   const directory = resolve(path);

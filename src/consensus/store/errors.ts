@@ -38,8 +38,24 @@ export class UnsupportedFormatError extends NoStoreError {
   override readonly name = 'UnsupportedFormatError';
 }
 
+/** A file of the store is not what was written, or cannot be read. See `isDamage`. */
+export class DamageError extends StoreError {}
+
+/**
+ * Whether `error` shows that the disk has lost or changed data, so that a copy from the other nodes would help. Errors of
+ * permissions, space and decoding don't, because the same mistake or bug could take every node out at once.
+ */
+export function isDamage(error: unknown): error is Error {
+  if (!(error instanceof Error)) return false;
+  if (!(error instanceof DamageError)) return isDamage(error.cause);
+  if (error.cause === undefined) return true;
+  // LMDB's own codes are negative.
+  const { code } = error.cause as { readonly code?: unknown };
+  return code === 'EIO' || (typeof code === 'number' && code < 0) || isDamage(error.cause);
+}
+
 /** A record is not what was written. */
-export class CorruptStoreError extends StoreError {
+export class CorruptStoreError extends DamageError {
   override readonly name = 'CorruptStoreError';
   readonly file: string;
   readonly key: string;

@@ -19,7 +19,7 @@ import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, MalformedError } from '../../base/bytes.ts';
 import { syncDirectory } from './directory.ts';
-import { StoreError } from './errors.ts';
+import { DamageError, StoreError } from './errors.ts';
 import type { Durability } from './store.ts';
 
 /**
@@ -667,7 +667,7 @@ function damaged(
   options?: ErrorOptions,
 ): StoreError {
   const file = fileOf(directory, generation);
-  return new StoreError(`${file}: the journal is damaged: ${what}`, options);
+  return new DamageError(`${file}: the journal is damaged: ${what}`, options);
 }
 
 type JournalPreamble = ReturnType<typeof decodePreamble>;

@@ -20,6 +20,7 @@ import type {
   EntryPage,
   NamedRegister,
   NodeStore,
+  Predecessor,
   RegisterPage,
   SharedState,
   Snapshot,
@@ -144,6 +145,7 @@ class LmdbStore implements ScrubbedStore {
   readonly incarnation: number;
   readonly membership: Membership | null;
   readonly rejection: StoreRejection | null;
+  readonly predecessor: Predecessor | undefined;
   readonly scrubber: Scrubber;
   readonly diskScrubber: DiskScrubber;
   readonly #manifest: Manifest;
@@ -205,6 +207,7 @@ class LmdbStore implements ScrubbedStore {
     this.incarnation = opened.node.incarnation;
     this.membership = opened.node.membership;
     this.rejection = opened.identification.rejection;
+    this.predecessor = opened.identification.predecessor;
     this.#manifest = manifest;
     this.#identification = opened.identification;
     this.#directory = directory;

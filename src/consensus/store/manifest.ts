@@ -21,9 +21,10 @@ import {
   LATEST_VERSION,
   MIGRATION_ADVICE,
   OLDEST_VERSION,
+  VERSION_2_1,
 } from '../register/version.ts';
 import { syncDirectory } from './directory.ts';
-import { NoStoreError, StoreError, StoreInUseError, UnsupportedFormatError } from './errors.ts';
+import { isDamage, NoStoreError, StoreError, StoreInUseError, UnsupportedFormatError } from './errors.ts';
 
 export const MANIFEST_FILE = 'quorate.sqlite';
 
@@ -37,6 +38,12 @@ const schema = z.object({
   rejection: z.object({ by: z.string(), reason: z.string(), isOldCopy: z.boolean().optional() }).nullable(),
   /** The first damage that a reader has found. The store then never opens again, except to be checked or exported. */
   damage: z.string().optional(),
+  /** Set if that damage may be a bug instead, such as a record with a valid checksum that can't be decoded. See `isDamage`. */
+  isDoubtful: z.boolean().optional(),
+  /** See `Predecessor`. */
+  predecessor: z
+    .object({ id: z.uuid(), directory: z.string(), drainedAt: z.int().min(0).nullable() })
+    .optional(),
   /** Set once the witnesses are built. Below the format of 2.1, that may be out of date (see witnesses.ts). */
   hasWitnesses: z.boolean().optional(),
 });
@@ -62,7 +69,7 @@ export class Manifest {
   readonly #database: DatabaseSync;
   readonly #inode: bigint;
   #raisedTo = OLDEST_VERSION;
-  #damage: string | undefined;
+  #mark: Pick<Identification, 'damage' | 'isDoubtful'> = { damage: undefined, isDoubtful: undefined };
 
   /**
    * Locks `directory` until `release` is called or the process exits. Throws a StoreInUseError if it is already locked.
@@ -133,13 +140,15 @@ export class Manifest {
 
   /** Atomic and durable: after a crash, the file has the old content or the new one. */
   async write(identification: Identification): Promise<void> {
+    // 2.0 would ignore the predecessor, and bootstrap an empty cluster from a posted node list.
+    const oldest = identification.predecessor === undefined ? OLDEST_VERSION : VERSION_2_1;
     try {
       this.#database.exec(
-        `BEGIN; DROP TABLE IF EXISTS store; ${TABLE}; PRAGMA user_version = ${this.format || OLDEST_VERSION}`,
+        `BEGIN; DROP TABLE IF EXISTS store; ${TABLE}; PRAGMA user_version = ${Math.max(this.format, oldest)}`,
       );
       this.#database
         .prepare('INSERT INTO store VALUES (?)')
-        .run(JSON.stringify({ ...identification, damage: this.#damage }));
+        .run(JSON.stringify({ ...identification, ...this.#mark }));
       this.#database.exec('COMMIT');
       await syncDirectory(this.#directory);
     } catch (cause) {
@@ -148,13 +157,13 @@ export class Manifest {
   }
 
   /** Durably records the first damage, as far as the disk allows. Returns whether it was the first. */
-  markDamaged({ message }: Error): boolean {
-    if (this.#damage !== undefined) return false;
-    this.#damage = message;
+  markDamaged(error: Error): boolean {
+    if (this.#mark.damage !== undefined) return false;
+    this.#mark = { damage: error.message, isDoubtful: isDamage(error) ? undefined : true };
     try {
       this.#database
-        .prepare("UPDATE store SET identification = json_set(identification, '$.damage', ?)")
-        .run(message);
+        .prepare('UPDATE store SET identification = json_patch(identification, ?)')
+        .run(JSON.stringify(this.#mark));
     } catch {
       // After a restart, the next read of that record finds it again.
     }

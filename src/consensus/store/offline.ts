@@ -142,6 +142,8 @@ export interface StoreContents {
   readonly keys: number;
   /** Increments acknowledged with 202 that may not be committed yet: how many counters have some, and their sum. */
   readonly pending: { readonly counters: number; readonly sum: bigint };
+  /** The same increments, as the sum for each counter. */
+  readonly pendingByCounter: readonly (readonly [counter: string, sum: bigint])[];
   /** Null if the node has no configuration yet. */
   readonly membership: Membership | null;
 }
@@ -153,6 +155,8 @@ export interface Checked {
   readonly contents: StoreContents | null;
   /** Each error names its file. Empty if the data is intact. */
   readonly damages: readonly StoreError[];
+  /** Whether every record is intact now, and the only damage is what the node has marked in its manifest. */
+  readonly isOnlyMarked: boolean;
   /** How many more errors were found beyond MAX_REPORTED_ERRORS. */
   readonly moreDamages: number;
   /** Set if the journal's last entry is invalid. That is normal after a power failure, so it doesn't count as damage. */
@@ -170,6 +174,7 @@ export async function checkStore(machine: StateMachine, path: string): Promise<C
   const onDamage = (error: StoreError) => void damages.push(error);
   let contents: StoreContents | null = null;
   let doubts: Pick<Checked, 'torn' | 'stale'> = { torn: null, stale: [] };
+  let isOnlyMarked = false;
   try {
     const {
       format,
@@ -185,6 +190,7 @@ export async function checkStore(machine: StateMachine, path: string): Promise<C
       if (damages.length === 0) unlessDamaged(() => lookUpAll(stored), onDamage);
       // A failing disk may return different bytes each time.
       const { damage } = identification;
+      isOnlyMarked = damage !== undefined && damages.length === 0;
       if (damage !== undefined && !damages.some(({ message }) => message === damage))
         damages.unshift(new StoreError(damage));
     } finally {
@@ -201,6 +207,7 @@ export async function checkStore(machine: StateMachine, path: string): Promise<C
     contents,
     ...doubts,
     damages: damages.slice(0, MAX_REPORTED_ERRORS),
+    isOnlyMarked,
     moreDamages: Math.max(0, damages.length - MAX_REPORTED_ERRORS),
     lack: await assertFreeSpace(directory).then(
       () => null,
@@ -221,15 +228,16 @@ function scan(contents: Contents, onDamage: OnDamage): Omit<StoreContents, 'form
       onDamage(damaged(entries, key, explain(error)));
     }
   }
-  const pending = [...allPending.intact(pendingRecords, onDamage)].map(([, { sealed, open }]) =>
-    [sealed, open].reduce((sum, batch) => sum + (batch?.amount ?? 0n), 0n),
+  const pending = [...allPending.intact(pendingRecords, onDamage)].map(
+    ([counter, { sealed, open }]) => [counter, (sealed?.amount ?? 0n) + (open?.amount ?? 0n)] as const,
   );
   let counters = 0;
   for (const _ of registers.intact(contents.registerRecords, onDamage)) counters += 1;
   return {
     counters,
     keys,
-    pending: { counters: pending.length, sum: pending.reduce((sum, amount) => sum + amount, 0n) },
+    pending: { counters: pending.length, sum: pending.reduce((sum, [, amount]) => sum + amount, 0n) },
+    pendingByCounter: pending,
     membership: contents.node()?.membership ?? null,
   };
 }

@@ -13,8 +13,9 @@ import { ROWS_PER_TRANSACTION } from './writer.ts';
 
 const MIB = 1_048_576;
 
+export const MIN_RESERVE_BYTES = 16 * MIB;
 /** `share` is of all the space that the store could use. It must get `recovered` times the reserve back to accept rows again. */
-const RESERVE = { share: 0.2, min: 16 * MIB, max: 128 * MIB, recovered: 1.125 };
+const RESERVE = { share: 0.2, min: MIN_RESERVE_BYTES, max: 128 * MIB, recovered: 1.125 };
 
 /** Two generations can await their checkpoints, and with its index and their witnesses, a row takes up to eight times its journal bytes in LMDB. */
 const SPACE_PER_JOURNAL_BYTE = 40;

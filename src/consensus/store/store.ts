@@ -206,6 +206,17 @@ export interface NodeStore extends Store {
   readonly rejection: StoreRejection | null;
   /** Persists `rejection`. Null clears an earlier one. */
   setRejection(rejection: StoreRejection | null): Promise<void>;
+  /** Set if this store was created to replace a damaged one. */
+  readonly predecessor?: Predecessor | undefined;
+}
+
+/** The damaged store that was in a store's directory before it. */
+export interface Predecessor {
+  readonly id: string;
+  /** The name of the directory that it was moved to, such as `3.damaged`. */
+  readonly directory: string;
+  /** Its last position, if it provably had no pending increments there. Otherwise null. */
+  readonly drainedAt: number | null;
 }
 
 /** Records that the peer `by` doesn't admit this store to its cluster. */

@@ -70,6 +70,8 @@ export const querySchema = z.discriminatedUnion('type', [
   }),
   /** Is the receiver linked to another process of node `id`? With `isLinked`, it must stop accepting earlier ones. */
   z.object({ type: z.literal('cloneCheck'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
+  /** Will the receiver replace the damaged voter `id`? It asks the node at that voter's address, and trusts only that. */
+  z.object({ type: z.literal('repair'), id: idSchema }),
 ]);
 export type PeerQuery = z.infer<typeof querySchema>;
 
@@ -82,8 +84,21 @@ export const joinStatusSchema = z.object({
   /** 0 if the node is not in a cluster. */
   epoch: z.int().min(0),
   supportedVersion: z.int().min(0).default(0),
+  /** Set while the store `id` waits to replace the damaged store `predecessor`. See `Predecessor` and `RepairCheck`. */
+  replacement: z
+    .object({
+      id: idSchema,
+      predecessor: idSchema,
+      drainedAt: z.int().min(0).nullable(),
+      fingerprint: z.string().max(256).nullable(),
+    })
+    .optional(),
 });
 export type JoinStatus = z.infer<typeof joinStatusSchema>;
+
+/** `obstacle` is null if the voter has been replaced, and otherwise says why not. */
+export const repairResultSchema = z.object({ obstacle: z.string().nullable() });
+export type RepairResult = z.infer<typeof repairResultSchema>;
 
 export const cloneReportSchema = z.object({
   known: instanceSchema.extend({ position: z.int().min(0) }).nullable(),
@@ -109,7 +124,7 @@ export interface PeerHandlers {
   readonly invited: (invitation: Invitation) => Promise<LinkRejection>;
   /** Resolves once the check for a clone of this node has ended, or has taken too long to wait for. */
   readonly cloneChecked?: (id: NodeId) => Promise<void>;
-  readonly onQuery?: (query: PeerQuery) => Promise<JoinStatus | CloneReport>;
+  readonly onQuery?: (query: PeerQuery) => Promise<JoinStatus | CloneReport | RepairResult>;
 }
 
 interface PeerRoutesOptions {

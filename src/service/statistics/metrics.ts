@@ -120,6 +120,8 @@ export class Metrics {
   scrubbers: readonly { readonly age: number }[] = [];
   /** The size of the data directory and the free space on its disk, in bytes, as last measured. Null if unknown. */
   disk: { readonly used: number | null; readonly free: number | null } = { used: null, free: null };
+  /** The name of the directory with the data that this node has set aside as damaged, as long as it exists. */
+  damagedData: string | null = null;
   /** The bytes that the store can still use, how many of them are its reserve, and whether it is down to those. */
   space: { readonly available: number; readonly reserve: number; readonly isFull: boolean } | null = null;
   /** The files that the node reloads, by their label. Those that it doesn't use are null or false. */

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { lstat, mkdir, stat } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
 import { explain } from '../../../base/observe/explain.ts';
-import { syncDirectory } from '../../../consensus/store/directory.ts';
+import { DAMAGED_SUFFIX, syncDirectory } from '../../../consensus/store/directory.ts';
 
 /** The archive has no entry for this directory, so tar leaves the time of the extraction as its modification time. */
 export const STAMP_DIRECTORY = 'extracted';
@@ -62,7 +62,10 @@ export interface DirectoryChoice {
 /** Returns the first candidate that already has data for `id`, or else the first one where a store works. */
 export async function chooseDirectory({ candidates, id, uid, attempt }: DirectoryChoice): Promise<string> {
   for (const directory of candidates) {
-    if ((await isOwn(directory, uid)) && (await isOwn(join(directory, id), uid))) return directory;
+    const has = (name: string) => isOwn(join(directory, name), uid);
+    // A node that crashed during a repair may have only its damaged data.
+    if ((await isOwn(directory, uid)) && ((await has(id)) || (await has(`${id}${DAMAGED_SUFFIX}`))))
+      return directory;
   }
   const failures: string[] = [];
   for (const directory of candidates) {

@@ -32,7 +32,8 @@ export function runChallenge(
   findDirectory: (id: string, attempt: DirectoryChoice['attempt']) => Promise<string>,
 ): void {
   program.action(async (id: string, options: ChallengeOptions) => {
-    await runNode({ ...options, id, data: options.data ?? (await findDirectory(id, checkFileSystem)) });
+    const data = options.data ?? (await findDirectory(id, checkFileSystem));
+    await runNode({ ...options, id, data }, false);
   });
   runProgram(program);
 }

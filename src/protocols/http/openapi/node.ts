@@ -358,6 +358,16 @@ const status = {
               'and `unavailable` ones a 503 for a cause that is not listed. Nodes of version 2.0 omit this field.',
           },
           rejectedBy: { ...TEXT, description: 'The member that has rejected this node.' },
+          awaitsRepair: {
+            type: 'boolean',
+            description:
+              'Present while this node has set its damaged data aside, and has not rejoined its cluster yet.',
+          },
+          damagedData: {
+            ...TEXT,
+            description:
+              'The name of the directory with the data that this node has set aside as damaged, as long as it exists.',
+          },
           claimedBy: { ...TEXT, description: 'A node of another cluster that lists this node as a member.' },
         },
       ),

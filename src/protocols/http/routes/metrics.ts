@@ -230,6 +230,11 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
       'Time since the last complete scrub of the data file and the journal began.',
       Math.max(0, ...metrics.scrubbers.map(({ age }) => age)) / 1_000,
     ),
+    gauge(
+      'quorate_damaged_data',
+      '1 while the data that this node has set aside as damaged is still on its disk.',
+      Number(metrics.damagedData !== null),
+    ),
     gauge('quorate_build_info', 'Always 1, labeled with the Quorate version and commit.', [
       [{ version: BUILD.release, commit: BUILD.commit ?? 'unknown' }, 1],
     ]),

@@ -57,14 +57,14 @@ export const statusRoutes: readonly Route[] = [
 /** The node's status. Counts are cumulative since it started. */
 export function statusOf(
   service: NodeService,
-  { http, redis, grpc, flushTimes, journalBytes, disk, space, policies, files }: Metrics,
+  { http, redis, grpc, flushTimes, journalBytes, disk, space, policies, files, damagedData }: Metrics,
 ) {
   const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis) + of(grpc);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
     of(http).counts.map(
       (count, bucket) => count + (of(redis).counts[bucket] ?? 0) + (of(grpc).counts[bucket] ?? 0),
     );
-  const { ready, reason, claimedBy, rejectedBy } = service.readiness();
+  const { ready, reason, claimedBy, rejectedBy, awaitsRepair } = service.readiness();
   return {
     node: service.self,
     version: BUILD.version,
@@ -82,6 +82,8 @@ export function statusOf(
     reason,
     claimedBy,
     rejectedBy,
+    awaitsRepair,
+    damagedData: damagedData ?? undefined,
     ...service.configuration(),
     ...service.stats(),
     clock: service.clockStatus(),
