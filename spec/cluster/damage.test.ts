@@ -100,13 +100,7 @@ test.serial('a repair needs no token, and a stranger cannot ask for one', async 
   const token = added.output.trim();
   setDefaultCACertificates([await readFile(ca, 'utf8')]);
   const tls = ['--tls-cert', `${file}.pem`, '--tls-key', `${file}-key.pem`, '--tls-ca', ca];
-  const flags = [
-    ...tls,
-    '--tokens',
-    tokens,
-    '--policies',
-    await fileWith(t, POLICIES.replace('history: 3', 'history: 3, billingUnit: 1')),
-  ];
+  const flags = [...tls, '--tokens', tokens, '--policies', await fileWith(t, POLICIES)];
   const cluster = await (await ProcessCluster.spawn(3, flags)).configure(token);
   const [a, , c] = await upgraded(t, cluster, token);
   await c.request('POST', '/counter/apples', '5', token);
@@ -117,7 +111,7 @@ test.serial('a repair needs no token, and a stranger cannot ask for one', async 
   t.is((await a.request('POST', '/peer/query', JSON.stringify({ type: 'repair', id }))).status, 403);
 
   // Without its counters, the node would accept a file that leaves their usage unbilled.
-  c.extraFlags = ['--policies', await fileWith(t, POLICIES)];
+  c.extraFlags = ['--policies', await fileWith(t, POLICIES.replace('"api:"', '"ipa:"'))];
   await c.start();
   await eventually(
     'it is kept out',

@@ -17,6 +17,7 @@ import {
   policiesOption,
   type Settings,
   settingOptions,
+  storeArgument,
   tlsCaOption,
 } from '../../service/settings.ts';
 import type { CheckOptions } from './check.ts';

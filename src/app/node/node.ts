@@ -117,9 +117,7 @@ export async function startNode(
   const tokenFile = settings.tokens === undefined ? null : await TokenReloader.start(settings.tokens, log);
   const access = tokenFile?.tokens ?? NO_TOKENS;
   phases.end('credentials');
-  // An embedded node has to be ready when it has started, and usually has no peers to copy from.
-  const open = isEmbedded ? openLmdbStore : openOrRepair;
-  const { store, damaged } = await openStore(open, directory, settings, log, metrics, phases);
+  const { store, damaged } = await openStore(directory, settings, log, metrics, phases, isEmbedded);
   const trace = openTrace(settings, store.incarnation, log);
   const [failed, left] = [Promise.withResolvers<Error>(), Promise.withResolvers<void>()];
   let hasLeft = false;
@@ -507,13 +505,15 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
 
 /** Opens the store, waiting for the lock if this node's previous process is still shutting down. */
 async function openStore(
-  open: typeof openOrRepair,
   directory: string,
   settings: Settings,
   log: Log,
   metrics: Metrics,
   phases: Phases,
+  isEmbedded: boolean,
 ) {
+  // An embedded node has to be ready when it has started, and usually has no peers to copy from.
+  const open = isEmbedded ? openLmdbStore : openOrRepair;
   const deadline = performance.now() + LOCK_TIMEOUT_MS;
   const throttledLog = throttled(log);
   const wrote = (milliseconds: number, bytes: number) => {
