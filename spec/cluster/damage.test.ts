@@ -95,7 +95,7 @@ test.serial('a repair needs no token, and a stranger cannot ask for one', async 
     string,
     string,
   ];
-  const added = await quorate('tokens', 'add', 'ops', '--admin', '--tokens', tokens);
+  const added = await quorate('tokens', 'add', 'ops', '--admin', '--file', tokens);
   t.is(added.code, 0, added.errors);
   const token = added.output.trim();
   setDefaultCACertificates([await readFile(ca, 'utf8')]);
