@@ -72,7 +72,7 @@ test('for damaged data, check explains how to rejoin the cluster, and export sav
   content[20] = (content[20] ?? 0) ^ 1;
   await writeFile(file, content);
   const start = await quorate('start', '1', '--data', data);
-  t.is(start.code, 1);
+  t.is(start.code, 74);
   t.regex(start.errors, /entry 0 is damaged.*\. For next steps, run: quorate check 1 --data .*\n$/);
   const { code, output, errors } = await quorate('check', '1', '--data', data);
   t.is(code, 1, errors);

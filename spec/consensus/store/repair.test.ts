@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rename, rm, symlink, truncate } from 'node:fs/promises';
+import { mkdir, readFile, rename, rm, symlink, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { MalformedError } from '../../../src/base/bytes.ts';
@@ -97,6 +97,19 @@ test('a damaged table of pending increments proves nothing', async (t) => {
   await damageCounter(directory, 'pears');
   mark();
   t.is((await start()).predecessor?.drainedAt, null);
+});
+
+test('a journal that was found damaged proves nothing, even if it can be replayed', async (t) => {
+  const { directory, mark, start } = await stored(t);
+  mark(new DamageError(`${directory}/journal-0: the journal is damaged`));
+  t.is((await start()).predecessor?.drainedAt, null);
+});
+
+test('a store with a damaged table name is replaced', async (t) => {
+  const { directory, id, start } = await stored(t);
+  const file = join(directory, 'quorate.mdb');
+  await writeFile(file, (await readFile(file, 'latin1')).replaceAll('registers', 'registerr'), 'latin1');
+  t.is((await start()).predecessor?.id, id);
 });
 
 for (const file of ['journal-0', 'journal-1', 'quorate.mdb'])

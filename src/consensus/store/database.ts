@@ -7,7 +7,7 @@ import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../../base/runtime/ulimit.ts';
 import { CommitCounter } from './commit-counter.ts';
 import { DueIndex } from './due-index.ts';
-import { StoreError } from './errors.ts';
+import { DamageError, StoreError } from './errors.ts';
 import type { OnDamage } from './lmdb-format.ts';
 import { assertOpenable } from './preflight.ts';
 import { type Durability, MAX_ENTRY_KEY_BYTES } from './store.ts';
@@ -84,6 +84,9 @@ export function openDatabase(
     };
   } catch (cause) {
     void root?.close();
+    // A table is missing, so its name is damaged.
+    if (cause instanceof StoreError && cause.cause === undefined)
+      throw new DamageError(`${file}: LMDB cannot open it: ${cause.message}`);
     throw new StoreError(`${file}: LMDB cannot open it`, { cause });
   }
 }

@@ -135,9 +135,11 @@ function replaceableIn(kept: string): Identification | null {
 async function drainedPosition(
   machine: StateMachine,
   kept: string,
-  { identity }: Identification,
+  { identity, damage = '' }: Identification,
   scratch: string,
 ): Promise<number | null> {
+  // Recovery takes a damaged last entry for a torn write, and that entry may have been a pending increment.
+  if (/journal-\d: /.test(damage)) return null;
   const file = join(kept, DATA_FILE);
   const opened = new AsyncDisposableStack();
   try {
