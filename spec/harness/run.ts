@@ -62,9 +62,9 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
   const { tarball, seed, cut, scale, nodes = scenario.nodes } = options;
   const began = performance.now();
   const random = new SeededRandom(seed);
-  const { late = 0, spare = 0 } = scenario;
+  const { late = 0, spare = 0, changesMembers = spare > 0 } = scenario;
   // The trace checker does not model membership changes.
-  const site = await Site.create(tarball, nodes, { isTraced: spare === 0 });
+  const site = await Site.create(tarball, nodes, { isTraced: !changesMembers });
   const members = site.instances.slice(0, nodes - spare);
   const load = new Load({
     targets: site.instances,

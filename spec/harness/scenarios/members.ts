@@ -135,10 +135,14 @@ const replace: Scenario = {
   },
 };
 
+/** This only catches hangs. A repair includes two starts of the process. */
+const REPAIR_TIMEOUT_MS = 120_000;
+
 const damaged: Scenario = {
   name: 'damaged-disks',
   goal: 'Each of three nodes is damaged once the previous one has been repaired. Each finds the damage and replaces itself without an operator, while the other two keep serving.',
   nodes: 3,
+  changesMembers: true,
   load: LOAD,
   async run(stage) {
     stage.phase('steady');
@@ -150,7 +154,11 @@ const damaged: Scenario = {
       await node.stop('SIGTERM');
       await stage.site.damage(node, 'stock-42');
       node.launch();
-      await within(`${node.node} has replaced itself`, () => isHealthy(stage, index + 2));
+      await within(`${node.node} has replaced itself`, () => isHealthy(stage, index + 2), REPAIR_TIMEOUT_MS);
+      // A 202 stays in the damaged data. That is only allowed while the cluster says that it is waiting for it.
+      const { leavers } = JSON.parse((await node.request('/config')).body) as Status;
+      if (leavers.some(({ address }) => address === node.node)) stage.load.lose(node);
+      stage.expectCount(`${name}: departing nodes`, leavers.length, 'nodes');
       for (const { id } of others) stage.expectCounted(name, `${id}`, GAP_AFTER_FAULT_MS);
       await stage.recover();
       await stage.wait(1);
@@ -158,13 +166,13 @@ const damaged: Scenario = {
   },
 };
 
-/** Whether all nodes are ready in `epoch`, have all counters, and wait for no departing node. */
+/** Whether all nodes are ready in `epoch`, and have all counters. */
 async function isHealthy({ nodes }: Stage, epoch: number): Promise<boolean> {
   const responses = await Promise.all(nodes.map((node) => node.request('/status')));
   return responses.every(({ status, body }) => {
     const own = status === 200 ? (JSON.parse(body) as Status) : null;
     const isComplete = own?.nodes.every((one) => one.reachableSince !== undefined && one.carriedOver === 1);
-    return own?.ready && own.epoch === epoch && isComplete && own.leavers.length === 0;
+    return own?.ready && own.epoch === epoch && isComplete;
   });
 }
 

@@ -12,6 +12,8 @@ export interface Scenario {
   readonly late?: number;
   /** How many instances, counted from the end, are started but join only through a membership change. */
   readonly spare?: number;
+  /** Set if the membership changes even without spare instances. */
+  readonly changesMembers?: boolean;
   /** Runs before the load starts. */
   prepare?(stage: Stage): Promise<void>;
   run(stage: Stage): Promise<void>;
