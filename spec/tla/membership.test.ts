@@ -21,6 +21,7 @@ for (const [module, model, distinct] of [
   ['Rejoin', 'rejoin', 1_968],
   ['Clones', 'clones', 768],
   ['JoiningNode', 'joining', 29],
+  ['Restored', 'restored', 468],
 ] as const) {
   (distinct > 1_000 ? slowTest : test.serial)(
     `model ${model} satisfies its invariants in all ${distinct} states`,
@@ -46,6 +47,10 @@ for (const [module, model, invariant] of [
   ['Clones', 'clones-asks-only', 'NoTwoMajorities'],
   ['JoiningNode', 'joining-naive', 'No200IsDropped'],
   ['JoiningNode', 'joining-asked-once', 'NodesCanJoin'],
+  ['Restored', 'restored-naive', 'RestoredNodesServe'],
+  ['Restored', 'restored-votes-only', 'RestoredNodesServe'],
+  ['Restored', 'restored-backup-only', 'RestoredNodesServe'],
+  ['Restored', 'restored-everyone', 'WipedNodesStop'],
 ] as const) {
   slowTest(`model ${model} violates ${invariant}`, (t) => {
     t.is(check(read(`${module}.tla`), read(`${model}.cfg`)).violation, invariant);
