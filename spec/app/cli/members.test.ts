@@ -79,6 +79,38 @@ test.serial(
   },
 );
 
+test.serial('replace --forget is the only step after a lost disk, and spares a running node', async (t) => {
+  const { cluster, first, last: lost, members } = await clusterOf(t, 3);
+  t.is((await lost.request('POST', '/counter/a', '5')).body, '5');
+  const running = await members('replace', lost.node, '127.0.0.1:1', '--forget');
+  t.regex(running.errors, /is running, so it can hand over its pending increments/);
+  t.is(running.code, 1);
+  const healthy = await members('replace', lost.node, lost.node, '--forget');
+  t.is(healthy.code, 0, healthy.errors);
+  t.notRegex(healthy.output, /Forgot/);
+
+  // The second time, the configuration lists the node by its ID.
+  for (const expected of ['6', '7']) {
+    await lost.stop('SIGKILL');
+    await cluster.lose(lost);
+    await lost.start();
+    const command = await eventually('the node is rejected', async () => {
+      const { body } = await lost.request('GET', '/readyz');
+      return /run: quorate (members replace .*)/.exec(body)?.[1] ?? null;
+    });
+    const replaced = await quorate(...command.split(' '));
+    t.is(replaced.code, 0, replaced.errors);
+    t.is(replaced.output.match(/^Forgot /gm)?.length, 1);
+    t.notRegex(replaced.output, /REMOVED|members forget/);
+    await lost.ready();
+    t.is((await lost.request('POST', '/counter/a', '1')).body, expected);
+    t.like(await first.request('GET', '/counter/a/consistent_value?nodes=all'), {
+      status: 200,
+      body: expected,
+    });
+  }
+});
+
 slowTest('status names a node that was removed while it was down, until it is forgotten', async (t) => {
   const { first, last, members } = await clusterOf(t, 3);
   await last.stop('SIGKILL');

@@ -72,8 +72,12 @@ export function removeMembers(addresses: readonly Address[], options: MembersFla
   });
 }
 
-/** If `next` equals `previous`, the node at that address has lost its disk. */
-export async function replaceMember(previous: Address, next: Address, options: MembersFlags): Promise<void> {
+/** If `next` equals `previous`, the node at that address has lost its disk. `forget` also does what `forgetMembers` does for `previous`. */
+export async function replaceMember(
+  previous: Address,
+  next: Address,
+  options: MembersFlags & { readonly forget?: true },
+): Promise<void> {
   const plan = (report: MembersResponse) => {
     expectMember(report, previous);
     expectDistinct(report);
@@ -83,7 +87,12 @@ export async function replaceMember(previous: Address, next: Address, options: M
         : `To shrink the cluster, run: quorate members remove ${previous}`;
       throw new Error(`${next} is already a member, so nothing was changed. ${advice}`);
     }
-    return { actors: [...report.actors.filter((actor) => actor !== previous && actor !== next), next] };
+    if (options.forget && previous !== next && !isDead(report, previous))
+      throw new Error(
+        `${previous} is running, so it can hand over its pending increments. Nothing was changed. Run the command without --forget.`,
+      );
+    const actors = [...report.actors.filter((actor) => actor !== previous && actor !== next), next];
+    return { actors, ...(options.forget && { forget: [previous] }) };
   };
   // Posting the current list succeeds while a member is down, but changes nothing.
   const verify = (before: MembersResponse, after: MembersResponse) => {
@@ -110,7 +119,7 @@ export async function expectUnclaimed(nodes: Targets, actors: readonly Address[]
     if (member === null || actors.includes(member)) return;
     throw new Error(
       `${node} was rejected by ${member}, whose cluster lists it as a member. If it has lost its data, run: ` +
-        `quorate members replace ADDRESS ADDRESS --node ${peerOf(node, member)}\n` +
+        `quorate members replace ADDRESS ADDRESS --forget --node ${peerOf(node, member)}\n` +
         'To use it in a new cluster, remove it from that one, and start it with an empty data directory.',
     );
   };
@@ -312,12 +321,20 @@ async function changeAt(
   verify?.(before, after);
   print(after, node, options);
   if (options.json) return;
-  for (const id of wanted.forget ?? [])
+  for (const id of forgottenBy(wanted, before, after))
     console.log(`\nForgot ${shortId(id)}. Any increments still pending on it (status 202) were discarded.`);
   // The printed command must not point at a node that was just removed.
   const members = after.actors.map((actor) => peerOf(node, actor));
   const [next = node] = members.some((one) => urlOf(one) === urlOf(node)) ? [] : members;
   for (const leaver of after.leavers) console.log(`\n${advice(leaver, after, next)}`);
+}
+
+/** The IDs of the nodes that a change has forgotten. An address in `forget` doesn't affect a node that stays a member. */
+function forgottenBy({ forget = [] }: Change, before: MembersResponse, after: MembersResponse): string[] {
+  const remaining = [...after.nodes, ...after.leavers].map(({ id }) => id);
+  return [...before.nodes, ...before.leavers]
+    .filter(({ address, id }) => (forget.includes(id) || forget.includes(address)) && !remaining.includes(id))
+    .map(({ id }) => id);
 }
 
 /**

@@ -531,11 +531,12 @@ function addMemberCommands(program: Command): void {
     );
   members
     .command('replace')
-    .description('Replace a node. If a node lost its disk, pass its address twice.')
+    .description('Replace a node. If a node lost its disk, pass its address twice, and --forget.')
     .argument('<old>', 'address of the node to remove', parseAddress)
     .argument('<new>', 'address of the node to add', parseAddress)
+    .option('--forget', "the old node's data is gone for good, so discard its pending increments")
     .option(...FORCE_FLAG)
-    .action(async (previous: Address, next: Address, own: { force?: true }) =>
+    .action(async (previous: Address, next: Address, own: { force?: true; forget?: true }) =>
       (await import('./members.ts')).replaceMember(previous, next, { ...options(), ...own }),
     );
   members
