@@ -47,31 +47,64 @@ async function withSmallDisk(t: ExecutionContext) {
   return { cluster, victim, other, disk };
 }
 
-test('all nodes reject new counters while one is down to its reserve, and accept them again afterward', async (t) => {
+let created = 0;
+
+/** Creates counters at `node` until one gets `status`. */
+function createUntil(node: NodeProcess, status: number) {
+  return eventually(`a new counter gets a ${status}`, async () => {
+    const name = `new${++created}`;
+    const request = { method: 'POST', body: '1', headers: { accept: 'application/json' } };
+    const response = await fetch(`${node.url}/counter/${name}`, request);
+    const json = await response.json();
+    return response.status === status
+      ? { name, json, outcome: response.headers.get('counter-outcome') }
+      : null;
+  });
+}
+
+function until(node: NodeProcess, path: string, wanted: RegExp) {
+  return eventually(
+    `${path} matches ${wanted}`,
+    async () => wanted.test((await node.request('GET', path)).body) || null,
+  );
+}
+
+test('all nodes serve while the leader is down to its reserve, until the others are no majority', async (t) => {
   const small = await withSmallDisk(t);
   if (small === null) return;
-  const { cluster, victim, disk } = small;
+  const { cluster, victim, other, disk } = small;
+  const third = cluster.nodes.find((node) => node !== victim && node !== other) as NodeProcess;
   await victim.request('POST', '/counter/before', '1');
-  let created = 0;
-  const createUntil = (node: NodeProcess, status: number) =>
-    eventually(`a new counter gets a ${status}`, async () => {
-      created += 1;
-      const request = { method: 'POST', body: '1', headers: { accept: 'application/json' } };
-      const response = await fetch(`${node.url}/counter/new${created}`, request);
-      const json = await response.json();
-      return response.status === status ? { json, outcome: response.headers.get('counter-outcome') } : null;
-    });
+  await eventually('the node leads', async () => {
+    const { status } = await victim.request('PUT', '/leader', JSON.stringify({ node: victim.node }));
+    return status === 200 || null;
+  });
   await resizeDisk(disk, '12m');
-  for (const node of cluster.nodes) {
-    t.like(await createUntil(node, 503), { json: { code: 'disk-full' }, outcome: 'not-counted' });
-    t.is((await node.request('GET', `/counter/new${created}/consistent_value`)).body, '0');
-    t.is((await node.request('POST', '/counter/before', '1')).status, 200);
+  await until(victim, '/metrics', /^quorate_disk_full 1$/m);
+  for (const [index, node] of [victim, other, third].entries()) {
+    t.like(await node.request('POST', `/counter/plain${index}`, '1'), { status: 200, body: '1' });
+    const keyed = { method: 'POST', body: '1', headers: { 'Idempotency-Key': `key${index}` } };
+    t.is(await (await fetch(`${node.url}/counter/before`, keyed)).text(), `${index + 2}`);
   }
-  t.regex((await victim.request('GET', '/metrics')).body, /^quorate_disk_full 1$/m);
-  const { output } = await quorate('status', '--node', small.other.node);
+  const readiness = await victim.request('GET', '/readyz');
+  t.is(readiness.status, 503);
+  t.regex(readiness.body, /disk is full/);
+  await until(victim, '/metrics', /^quorate_is_leader 0$/m);
+  await Promise.all([other.ready(), third.ready()]);
+
+  await third.stop('SIGKILL');
+  for (const node of [victim, other]) {
+    const rejected = await createUntil(node, 503);
+    t.like(rejected, { json: { code: 'disk-full' }, outcome: 'not-counted' });
+    t.is((await node.request('GET', `/counter/${rejected.name}/consistent_value`)).body, '0');
+    t.is((await node.request('POST', '/counter/before', '1')).status, 200);
+    // The cluster depends on the full node now, and load balancers must be able to send it deletes.
+    await node.ready();
+  }
+  const { output } = await quorate('status', '--node', other.node);
   t.regex(output, /^Writes that need space are failing: node \d has a full disk/);
   await resizeDisk(disk, '24m');
-  for (const node of cluster.nodes) await createUntil(node, 200);
+  for (const node of [victim, other]) await createUntil(node, 200);
   t.regex(victim.log, /"disk is full".*"disk has space again"/s);
 });
 

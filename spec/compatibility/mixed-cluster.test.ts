@@ -1,11 +1,12 @@
 /** A node of 2.0.0 in a cluster with two of this code. It needs the repository's history. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { checkOut, hasCommit } from '../check-out.ts';
 import { eventually, ProcessCluster, REDIS_HOST, redisFlags, toleratePauses } from '../cluster/processes.ts';
+import { mountDisk, resizeDisk } from '../consensus/store/disk.ts';
 
 const RELEASE = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
 
@@ -52,5 +53,48 @@ const RELEASE = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
       for (const node of cluster.nodes)
         t.is(Number((await node.request('GET', '/counter/apples/consistent_value')).body), total);
     }
+  },
+);
+
+(hasCommit(RELEASE) ? test : test.skip)(
+  '2.0.0 serves beside a full node of this code, until the nodes with space are no majority',
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-2.0.0-'));
+    t.teardown(() => rmSync(directory, { recursive: true }));
+    toleratePauses();
+    const cluster = await ProcessCluster.spawn(3);
+    t.teardown(() => cluster.dispose());
+    const [old, full, other] = cluster.nodes;
+    if (!old || !full || !other) return t.fail();
+    for (const node of [old, full]) {
+      await node.stop('SIGKILL');
+      await cluster.lose(node);
+    }
+    old.program = join(checkOut(RELEASE, directory), 'src/quorate.mjs');
+    mkdirSync(cluster.home(full));
+    if (!(await mountDisk(t, cluster.home(full), 'size=24m'))) return;
+    t.teardown(async () => void (await full.stop('SIGKILL')));
+    await Promise.all([old.start(), full.start()]);
+    await cluster.configure();
+    await eventually(
+      'all links are up',
+      async () => (await full.request('GET', '/readyz')).body.includes('3 of 3') || null,
+    );
+
+    await resizeDisk(cluster.home(full), '12m');
+    await eventually(
+      'the disk is full',
+      async () => (await full.request('GET', '/readyz')).body.includes('disk is full') || null,
+    );
+    for (const node of [full, other, old])
+      t.like(await node.request('POST', `/counter/new${node.id}`, '1'), { status: 200, body: '1' });
+    await other.stop('SIGKILL');
+    let created = 0;
+    for (const node of [old, full])
+      await eventually(
+        'a new counter is rejected',
+        async () =>
+          (await node.request('POST', `/counter/later${++created}`, '1')).body.includes('is full') || null,
+      );
   },
 );

@@ -179,7 +179,7 @@ export const ERRORS = {
       'The cluster stores as many idempotency keys and holds as --max-keys allows. This request changed nothing. ' +
       'Retry later with the same key. To store fewer, send a shorter Idempotency-TTL or use sequences.',
     'disk-full':
-      'A node is low on disk space, so the cluster rejects new counters, idempotency keys and holds. This request ' +
+      'Too few nodes have disk space, so the cluster rejects new counters, idempotency keys and holds. This request ' +
       'changed nothing. Retry later, with the same Idempotency-Key if there was one.',
     'too-many-connections':
       'The node or the token has reached its connection limit. A write has no effect. Retry later.',

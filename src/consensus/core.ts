@@ -177,7 +177,11 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
     });
     this.#peers = new Peers(membership.peers, (peers, when) => this.#members.rememberPeers(peers, when));
     this.#upgrade = new Upgrade(engine, supportedVersion, this.#members);
-    this.#election = new Election({ ...options, engine });
+    this.#election = new Election({
+      ...options,
+      engine,
+      supportedBy: (node) => this.#upgrade.supportedBy(node),
+    });
     this.#follower = new Follower(engine);
     const isInUse = () => this.environment.now - this.#usedAt <= IN_USE_TICKS;
     this.#catchUp = new CatchUp({
@@ -298,6 +302,11 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
   /** See `Election.fullNode`. */
   get fullNode(): NodeId | null {
     return this.#election.fullNode;
+  }
+
+  /** See `Election.isInFullMinority`. */
+  get isInFullMinority(): boolean {
+    return this.#election.isInFullMinority;
   }
 
   instanceOf(node: NodeId): PeerMemory | null {

@@ -68,6 +68,8 @@ export class TestNode {
   frames: Frame[] = [];
   /** Cluster time at this node, in milliseconds since the Unix epoch. */
   time = 0;
+  /** Whether the node is down to its disk reserve. */
+  isDiskFull = false;
   readonly clock: ReturnType<typeof synchronizedClock>;
   #scheduled: (() => void)[] = [];
   #delayed: (() => void)[] = [];
@@ -117,6 +119,7 @@ export class TestNode {
       pageSize,
       flushGroup,
       maxEntries,
+      isDiskFull: () => this.isDiskFull,
       supportedVersion: this.supportedVersion,
     });
   }

@@ -57,6 +57,9 @@ const TIME_JUMPED =
 const NO_CLUSTER_TIME =
   'Operations on windows and TTLs will fail; plain counters still work. Synchronize the clocks with NTP, or start the nodes that are down.';
 
+const DISK_FULL =
+  "this node's disk is full, and it exits once its reserve is used up; the other nodes have space, and keep serving";
+
 const MOVE_NOT_VERIFIED =
   'This member does not respond at its new address. Check the firewall, its --advertise, and that its certificate includes the address.';
 
@@ -228,6 +231,7 @@ export class ClusterNode {
     if (this.#isStopping) return { ready: false, reason: 'this node is stopping' };
     if (this.#core === null) return null;
     const readiness = readinessOf(this.#core, this.admissionWarnings);
+    if (readiness.ready && this.#core.isInFullMinority) return { ready: false, reason: DISK_FULL };
     if (!readiness.ready || this.#wasReady) return readiness;
     // A rolling restart stops the next node as soon as this one is ready, and that may be the only one that it has a link to.
     const awaited = this.#awaitedPeers(this.#core);

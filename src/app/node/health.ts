@@ -10,10 +10,9 @@ export const LOW_DISK_SPACE_BYTES = 268_435_456;
 const CHECK_INTERVAL_TICKS = ticks(1_000);
 /** Consecutive failed checks before a warning is logged. A restart or a brief partition needs no attention. */
 const CHECKS_BEFORE_WARNING = 3;
-const DISK_ADVICE =
-  'Free up space, or move the data to a larger disk. New counters are rejected if the disk fills up.';
+const DISK_ADVICE = 'Free up space, or move the data to a larger disk. This node exits if the disk fills up.';
 const FULL_ADVICE =
-  'New counters, idempotency keys and holds are rejected until enough have expired. Enlarge the volume, or delete counters. Those with history must be erased, so bill them first.';
+  'If the other nodes are a majority with space, they keep serving, and this node exits once its reserve is used up. Otherwise, new counters, idempotency keys and holds are rejected. Enlarge the volume, or delete counters. Those with history must be erased, so bill them first.';
 const EXPORT_ADVICE = 'Download the backup faster, or at a time with fewer writes, or enlarge the volume.';
 
 /** Logs when this node becomes ready or stops being ready, and why. */

@@ -160,7 +160,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   #isolatedFor = 0;
   /** Null unless a request waits in `awaitClock`. */
   #clockWait: (PromiseWithResolvers<void> & { ticksLeft: number }) | null = null;
-  /** Null unless a disk is full. */
+  /** Null unless new rows are rejected for lack of space. */
   #spareKeys: SpareKeys | null = null;
 
   #pending = 0;

@@ -25,6 +25,11 @@ export class Upgrade {
     this.review();
   }
 
+  /** What `node` supported when its latest link came up, or 0 if there has been none. */
+  supportedBy(node: NodeId): ClusterVersion {
+    return this.#peers.get(node) ?? 0;
+  }
+
   review(): void {
     const { environment, groupCommit } = this.#engine;
     const { self, version, isVoter, nodes, leavers, drained } = environment;
@@ -34,7 +39,7 @@ export class Upgrade {
       !drained.includes(node) || environment.isLinked(node) || !this.#members.isCaughtUp;
     // A node that is down may come back with the previous release.
     const isUpgraded = (node: NodeId) =>
-      node === self || (environment.isLinked(node) && (this.#peers.get(node) ?? 0) >= this.#supported);
+      node === self || (environment.isLinked(node) && this.supportedBy(node) >= this.#supported);
     if (![...nodes, ...leavers.filter(isNeeded)].every(isUpgraded)) return;
     environment.raiseVersion(this.#supported);
     groupCommit.persistShared('later');

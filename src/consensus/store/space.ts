@@ -2,7 +2,7 @@
  * Keeps the store from filling its disk. LMDB copies every page that it changes, so even a delete needs space, and a store
  * that has none left can never purge. Four things take space, and each is bounded here by what is available:
  *
- * - The application rejects new rows once only the reserve is left.
+ * - The application rejects new rows once only the reserve is left, unless a majority has space (see `Election.fullNode`).
  * - Rows that were admitted take their space later, in a checkpoint, so journal generations get smaller.
  * - A transaction needs a copy of its pages, so transactions get smaller too.
  * - A snapshot keeps freed pages from being reused, so it is aborted once it pins too many.

@@ -23,6 +23,7 @@ import {
   voteId,
 } from '../paxos/ballot.ts';
 import { majority, majorityAlive } from '../paxos/environment.ts';
+import { type ClusterVersion, VERSION_2_1 } from '../register/version.ts';
 import { type Candidate, Placement } from './placement.ts';
 import { Term } from './term.ts';
 
@@ -47,6 +48,8 @@ interface ElectionOptions {
   readonly engine: Engine;
   readonly clock: Pick<ClusterTime, 'hasFailed'>;
   readonly isDiskFull?: (() => boolean) | undefined;
+  /** The highest cluster version that a linked peer supports. */
+  readonly supportedBy: (node: NodeId) => ClusterVersion;
   readonly priority?: number | undefined;
   /** The maximum number of records to examine per page. */
   readonly pageSize?: number | undefined;
@@ -67,6 +70,8 @@ export class Election {
   /** The last heartbeat that this node sent, and the tick in which it did. */
   #sent: Heartbeat | null = null;
   #sentAt = 0;
+  /** The value of `isInFullMinority` when it did. */
+  #wasInFullMinority = false;
   /** The durable commit point that this node last reported. */
   #reported: VoteId | null = null;
   /** The tick since which a majority has lacked a leader. */
@@ -95,12 +100,24 @@ export class Election {
     return this.#isCurrent ? 'current' : 'behind';
   }
 
-  /** This node or a reachable voter that is down to its disk reserve, or null if there is none. */
+  /**
+   * A node that is down to its disk reserve, if the reachable voters that have space are no majority. Otherwise null, because
+   * the cluster can do without a full minority, just as it can without a dead one.
+   */
   get fullNode(): NodeId | null {
-    const { self, nodes } = this.#engine.environment;
-    if (this.#options.isDiskFull?.()) return self;
-    for (const node of nodes) if (this.heartbeats.get(node)?.isDiskFull) return node;
-    return null;
+    const { self, nodes, alive } = this.#engine.environment;
+    let full = this.#reportsFullDisk ? self : null;
+    let withSpace = 0;
+    for (const node of alive) {
+      if (node === self ? this.#reportsFullDisk : this.heartbeats.get(node)?.isDiskFull) full ??= node;
+      else withSpace += 1;
+    }
+    return withSpace >= majority(nodes.length) ? null : full;
+  }
+
+  /** Whether this node is down to its disk reserve while the others keep adding rows, so that it may soon have to exit. */
+  get isInFullMinority(): boolean {
+    return this.#reportsFullDisk && this.fullNode === null;
   }
 
   /** Whether `node` says that it should not lead, because it is stopping, slow or unwell. */
@@ -113,7 +130,7 @@ export class Election {
     this.heartbeats.delete(node);
     this.#review();
     this.term?.linkUp(node);
-    this.#engine.send(node, this.#heartbeat);
+    this.#send(node, this.#heartbeat);
   }
 
   linkDown(node: NodeId): void {
@@ -266,6 +283,7 @@ export class Election {
     const { nominee, isPinned } = this.placement;
     if (sent.nominee !== nominee || (sent.isPinned === true) !== isPinned) return true;
     if ((sent.isDiskFull === true) !== this.#reportsFullDisk) return true;
+    if (this.#wasInFullMinority !== this.isInFullMinority) return true;
     if (sent.isCandidate !== this.#isCandidate || (sent.highest === null && shared.highest !== null))
       return true;
     return compareBallots(sent.commitPoint?.ballot ?? null, shared.durable.commitPoint?.ballot ?? null) !== 0;
@@ -282,9 +300,18 @@ export class Election {
     const { self, nodes, leavers, before, now } = this.#engine.environment;
     this.#sent = this.#heartbeat;
     this.#sentAt = now;
+    this.#wasInFullMinority = this.isInFullMinority;
     this.#reported = this.#sent.commitPoint;
     for (const node of new Set([...nodes, ...leavers, ...before]))
-      if (node !== self && this.#engine.environment.isLinked(node)) this.#engine.send(node, this.#sent);
+      if (node !== self && this.#engine.environment.isLinked(node)) this.#send(node, this.#sent);
+  }
+
+  /** Release 2.0 rejects new rows as soon as any peer is full, so it only hears of a full disk that leaves no majority. */
+  #send(node: NodeId, heartbeat: Heartbeat): void {
+    if (this.isInFullMinority && this.#options.supportedBy(node) < VERSION_2_1) {
+      const { isDiskFull: _, ...rest } = heartbeat;
+      this.#engine.send(node, rest);
+    } else this.#engine.send(node, heartbeat);
   }
 
   get #canLead(): boolean {
@@ -295,6 +322,7 @@ export class Election {
   /** A stopping leader carries on while its successor takes over. Without one, it resigns. */
   get #isSound(): boolean {
     if (this.placement.isRetiring && this.placement.nominee === undefined) return false;
+    if (this.isInFullMinority) return false;
     return this.#canLead && !this.#options.clock.hasFailed && !this.#engine.groupCommit.isSlow;
   }
 
