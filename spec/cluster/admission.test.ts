@@ -246,6 +246,5 @@ slowTest('the advice after a lost disk leads back to a healthy cluster', async (
   await finding(/is unreachable/);
   await c.start();
   await follow((await finding(/is running, but rejected/)).advice);
-  await follow((await finding(/was replaced/)).advice);
   await finding(/^All 3/);
 });

@@ -158,6 +158,40 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
     to: '',
     test: ['cluster/admission.test.ts', 'posting the enlarged configuration to the joining node'],
   },
+  {
+    name: 'admission: an old machine makes a restored node reject itself',
+    file: 'consensus/membership/admission.ts',
+    from: 'return hello.backup !== backup || (',
+    to: 'return (',
+    test: [
+      'cluster/old-machine.test.ts',
+      'an old machine does not stop a restored cluster that has had no write',
+    ],
+  },
+  {
+    name: 'admission: an old machine with the same backup makes a restored node reject itself',
+    file: 'consensus/membership/admission.ts',
+    from: '(!this.#isAboutAnother(hello) && hasVotes(store))',
+    to: 'false',
+    test: [
+      'cluster/old-machine.test.ts',
+      'an old machine does not stop a cluster that was restored from the same',
+    ],
+  },
+  {
+    name: 'admission: any node with votes ignores a peer that knew its previous store',
+    file: 'consensus/membership/admission.ts',
+    from: 'backup === undefined || hello.known === null',
+    to: 'hello.known === null',
+    test: ['cluster/old-machine.test.ts', 'two wiped nodes of a cluster and a startup script'],
+  },
+  {
+    name: 'admission: an old machine adopts the configuration of the restored cluster',
+    file: 'consensus/cluster/membership.ts',
+    from: 'if (isSeparatedByRestore(membership, state))',
+    to: 'if (false)',
+    test: ['cluster/old-machine.test.ts', 'an old machine of a cluster does not take its address'],
+  },
 ];
 
 const root = join(import.meta.dirname, '../..');

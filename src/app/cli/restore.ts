@@ -20,6 +20,9 @@ export interface RestoreOptions {
 /** How long the command waits for the other members to start serving. A slower one learns of the completion by gossip. */
 const OPEN_TIMEOUT_MS = 2_000;
 
+/** How long a hung node can delay `withoutOldMachines`. */
+const CONFIG_TIMEOUT_MS = 2_000;
+
 /** How long it waits for all members to connect. A small backup is restored before they have. */
 const CONNECT = { attempts: 25, intervalMs: 200 };
 
@@ -28,7 +31,13 @@ const NEEDS_EMPTY_NODES =
 
 const Config = z.object({
   epoch: z.int(),
-  nodes: z.array(z.object({ address: z.string(), unreachableSince: z.string().optional() })),
+  nodes: z.array(
+    z.object({
+      address: z.string(),
+      unreachableSince: z.string().optional(),
+      rejection: z.string().optional(),
+    }),
+  ),
   restore: z.object({ backup: z.string(), complete: z.boolean() }).optional(),
 });
 
@@ -44,7 +53,6 @@ async function run(
   files: AsyncDisposableStack,
 ): Promise<void> {
   const { members } = options;
-  const nodes = options.node === DEFAULT_TARGETS ? members : options.node;
   const candidates: OpenBackup[] = [];
   for (const path of paths) candidates.push(await openVerified(path, files));
   const chosen = latestOf(candidates);
@@ -57,6 +65,7 @@ async function run(
     console.error(
       `Warning: ${other.path} is not used, so the increments that only its node has (status 202) are lost.`,
     );
+  const nodes = await withoutOldMachines(options.node === DEFAULT_TARGETS ? members : options.node, backup);
   const wasComplete = await create(nodes, members, backup);
   if (wasComplete) console.error('This backup has already been restored, so nothing was changed.');
   else {
@@ -99,6 +108,15 @@ export function latestOf<Backup extends Pick<OpenBackup, 'path' | 'summary'>>(
   return latest;
 }
 
+/** If an earlier run has created the cluster, leaves out the nodes that have since booted with another cluster's data. */
+async function withoutOldMachines(nodes: Targets, backup: string): Promise<Targets> {
+  const configs = await Promise.all(
+    nodes.map((node) => configOf(node, AbortSignal.timeout(CONFIG_TIMEOUT_MS)).catch(() => null)),
+  );
+  if (!configs.some((config) => config?.restore?.backup === backup)) return nodes;
+  return nodes.filter((_, at) => !configs[at]?.epoch || configs[at].restore?.backup === backup);
+}
+
 /** Creates the cluster, unless an earlier run has. Resolves with whether that run has finished. */
 function create(nodes: Targets, actors: readonly Address[], backup: string): Promise<boolean> {
   const cluster = new OneCluster(nodes);
@@ -139,8 +157,9 @@ async function warningsOf(nodes: Targets, members: readonly Address[]): Promise<
   const warnings = found
     .filter(({ unreachableSince }) => unreachableSince)
     .map(
-      ({ address }) =>
-        `${address} is unreachable. Start it, or run: quorate members replace ${address} NEW_ADDRESS`,
+      ({ address, rejection }) =>
+        rejection ??
+        `${address} is unreachable. Start it with an empty data directory, or run: quorate members replace ${address} NEW_ADDRESS`,
     );
   if (actual.toSorted().join() === members.toSorted().join()) return warnings;
   return [

@@ -122,16 +122,28 @@ export function nameAt(membership: Membership, address: Address, id: NodeId | nu
 }
 
 /**
- * Whether `state` describes this node's cluster: it has the same bootstrap list, and it includes or expects this
- * node.
+ * Whether `state` describes this node's cluster: it has the same bootstrap list and origin, and it includes or expects
+ * this node.
  */
-export function isOwnCluster({ self, initialAddress, cluster }: Membership, state: ClusterState): boolean {
+export function isOwnCluster(membership: Membership, state: ClusterState): boolean {
+  const { self, initialAddress, cluster } = membership;
+  if (isSeparatedByRestore(membership, state)) return false;
   if (cluster.length !== state.cluster.length || !cluster.every((one) => state.cluster.includes(one)))
     return false;
   const { voters, leavers, before } = membersOf(state);
   const isAwaited = (name: NodeId) => name === initialAddress && state.stores[initialAddress] === undefined;
   const names = [...voters, ...leavers, ...before].map(({ name }) => name);
   return [...names, ...state.configuration.gone].some((name) => name === self || isAwaited(name));
+}
+
+/**
+ * A restore may reuse the addresses, and even the backup, of the cluster that it replaces. The two then differ only in their
+ * founders: this node has met some, and the other cluster has none of them.
+ */
+function isSeparatedByRestore(membership: Membership, state: ClusterState): boolean {
+  if (membership.backup !== state.backup) return true;
+  const [ours, theirs] = [foundersOf(membership), foundersOf(state)];
+  return state.backup !== undefined && ours.length > 1 && !ours.some((id) => theirs.includes(id));
 }
 
 /** Whether this node has never seen a majority of its bootstrap list, so it can't have helped commit anything. */
@@ -141,7 +153,7 @@ export function neverHadMajority({ configuration, stores }: Membership): boolean
 }
 
 /** See `Backup.cluster`. */
-export function foundersOf(membership: Membership | null): NodeId[] {
+export function foundersOf(membership: Pick<Membership, 'stores'> | null): NodeId[] {
   return Object.values(membership?.stores ?? {})
     .flat()
     .sort();

@@ -129,6 +129,10 @@ export class Admission {
       const reason = `${current.address} holds counters of another cluster (${nodes.join(', ')})`;
       return { status: FOREIGN, reason };
     }
+    if (current !== null && this.#isFromBeforeRestore(current, hello)) {
+      this.claims.note(hello);
+      return { status: FOREIGN, reason: leftBehind(from, current.address) };
+    }
     const mismatch = current === null ? null : checkMembership(current, hello);
     const peer = current === null ? null : memberNamed(current, id);
     const listed = current === null ? this.#addresses : addressesOf(current);
@@ -137,7 +141,11 @@ export class Admission {
     if (mismatch === null && peer === null && listed?.includes(from) === false && !isSameList) return null;
     if (mismatch === REMOVED) removed(hello);
     const theirs = mismatch ?? checkInstance(cloneDetector.known(id), hello);
-    if (theirs !== null) return { status: GONE, reason: `${from} ${theirs}` };
+    if (theirs !== null) {
+      // Both nodes show this reason, and it must not send the operator to wipe the restored one.
+      const isLeftBehind = current !== null && current.backup === undefined && hello.backup !== undefined;
+      return { status: GONE, reason: isLeftBehind ? leftBehind(hello.to, from) : `${from} ${theirs}` };
+    }
     const ours = this.#isAboutAnother(hello)
       ? null
       : (checkInstance(hello.known, instance) ?? this.#staleness(hello));
@@ -177,6 +185,17 @@ export class Admission {
     return current.initialAddress !== to || haveMet || (epoch > 1 && isListed);
   }
 
+  /**
+   * Whether this node was restored from a backup, and the peer remembers the store that the restore replaced on purpose
+   * (spec/tla/membership, Restored.tla). If both name the same backup, the peer may instead be a member that knows of a
+   * lost disk. A node without votes then lets itself be rejected, so that it can be replaced.
+   */
+  #isFromBeforeRestore({ backup }: Membership, hello: Hello): boolean {
+    const { store } = this.#options;
+    if (backup === undefined || hello.known === null || hello.known.identity === store.identity) return false;
+    return hello.backup !== backup || (!this.#isAboutAnother(hello) && hasVotes(store));
+  }
+
   #staleness({ from, known }: Hello): string | null {
     const { store, durability, log } = this.#options;
     const reason = known === null ? null : staleness(known, store.position());
@@ -197,7 +216,7 @@ export class Admission {
     const lost =
       `${to} ${cause}. It was rejected by ${by} and no longer participates in the cluster. ` +
       `If its latest data still exists, restart it with that data. Otherwise, ${empty}` +
-      `run: quorate members replace ${to} ${to} --node ${by}`;
+      `run: quorate members replace ${to} ${to} --forget --node ${by}`;
     // The replacement of a damaged store expects this, and needs no operator.
     const predecessor = membership() === null ? store.predecessor : undefined;
     const reason = predecessor === undefined ? lost : `${to} ${awaitingRepair(predecessor)}`;
@@ -210,6 +229,13 @@ export class Admission {
     if (isOldCopy) logAbandoned(store, membership()?.self ?? store.identity, log);
     return reason;
   }
+}
+
+function leftBehind(old: Address, restored: Address): string {
+  return (
+    `${restored} was restored from a backup, and ${old} still has the data of the cluster before the restore. ` +
+    `Stop ${old}, move its data directory aside, and start it again`
+  );
 }
 
 /** Why a node can't be a member, phrased to follow its address. Null if it supports the cluster version. */
@@ -264,8 +290,9 @@ export function logAbandoned(store: Store, self: NodeId, log: Log): void {
 }
 
 const CLAIM_ADVICE =
-  'Clients of that cluster who reach this node see a different database. If this node lost its data and was sent the ' +
-  'wrong list, empty it again and run `quorate members replace` there. If the address was reused on purpose, run ' +
+  'Clients of that cluster who reach this node see a different database. If this node was restored from a backup, ' +
+  'stop that peer, and move its old data directory aside. If this node lost its data and was sent the wrong list, ' +
+  'empty it again and run `quorate members replace` there. If the address was reused on purpose, run ' +
   '`quorate members remove` there.';
 
 /**

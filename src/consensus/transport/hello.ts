@@ -68,7 +68,7 @@ export const TOO_EARLY = 425;
 
 /** Rejection status: the peer failed authentication. */
 export const FORBIDDEN = 403;
-/** Rejection status: this node holds counters from another cluster. */
+/** Rejection status: this node holds counters from another cluster, or a restore has replaced the peer's cluster. */
 export const FOREIGN = 421;
 
 /** Why a link may not open, as an HTTP response. */
