@@ -65,6 +65,7 @@ export function diagnose(view: View): readonly [Finding, ...Finding[]] {
     ...brokenLinks(view, service),
     // The findings above are the likely reason for these failures, and mention them.
     noMajority === null ? unexplained : null,
+    ...fullMinority(view),
     ...failingLookups(view),
     ...nodes.flatMap(nodeFindings),
     differentPolicies(view),
@@ -192,15 +193,35 @@ function noClusterTime(view: View): Finding | null {
 
 function fullDisks(view: View): Finding | null {
   const full = nodesWhere(view, ({ disk }) => disk.isFull);
-  if (full.length === 0) return null;
+  if (full.length === 0 || hasMajorityWithSpace(view)) return null;
   const have = full.length === 1 ? 'has' : 'have';
   return {
     severity: 'critical',
     headline: `Writes that need space are failing: ${nameOrCount(full, view)} ${have} a full disk`,
-    detail: 'The whole cluster rejects new counters, idempotency keys and holds.',
-    advice: `Free up space or enlarge the volume on ${listOf(full)}. ${see('A full disk')}`,
+    detail: 'The nodes with space are no majority, so the cluster rejects new counters, idempotency keys and holds.',
+    advice: adviceForFull(full),
   };
 }
+
+function fullMinority(view: View): Finding[] {
+  if (!hasMajorityWithSpace(view)) return [];
+  return nodesWhere(view, ({ disk }) => disk.isFull).map((node) =>
+    warning(
+      `The disk of node ${node.number} is full`,
+      'The other nodes have space, and keep serving. This one exits once its reserve is used up.',
+      adviceForFull([node]),
+    ),
+  );
+}
+
+/** The rule of `Election.fullNode`, in src/consensus/sync/election.ts. */
+function hasMajorityWithSpace({ nodes }: View): boolean {
+  const withSpace = nodes.filter(({ isLinked, status }) => isLinked && !status?.disk.isFull);
+  return withSpace.length >= majorityOf(nodes.length);
+}
+
+const adviceForFull = (full: readonly NodeView[]) =>
+  `Free up space or enlarge the volume on ${listOf(full)}. ${see('A full disk')}`;
 
 function tooManyKeys(view: View): Finding | null {
   // Purging can keep a node just below the limit, while most new keys are rejected.
@@ -399,7 +420,7 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
     nodes.filter((one) => one.reachableSince !== undefined).length >= majorityOf(nodes.length);
   const findings: readonly (readonly [boolean, ...Parameters<typeof warning>])[] = [
     [
-      !ready && hasMajority && !isRestoring(status),
+      !ready && hasMajority && !isRestoring(status) && !disk.isFull,
       `${name} is not ready`,
       sentence(reason),
       'If this lasts, check its log.',
@@ -407,7 +428,7 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
     [
       !disk.isFull && disk.free !== null && disk.free < THRESHOLDS.QuorateDiskAlmostFull,
       `${name} has ${bytes(disk.free)} of disk space left`,
-      'The cluster rejects new counters when a disk is full.',
+      'A node whose disk is full goes out of service, and the cluster rejects new counters unless a majority has space.',
       `Free up space or enlarge the volume. ${see('A full disk')}`,
     ],
     [
@@ -444,7 +465,7 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
       status.claimedBy !== undefined,
       `${name} is claimed by another cluster`,
       `The cluster of ${status.claimedBy} lists it as a member, so that cluster's clients may be using the wrong database.`,
-      see('A lost disk'),
+      see('A claimed node'),
     ],
     [
       ready && commitLag > THRESHOLDS.QuorateCommitLag,

@@ -37,7 +37,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Another cluster lists {{ $labels.instance }} as its member"
-          description: Clients may be writing to two separate databases. See "A lost disk" in docs/operations.md.
+          description: Clients may be writing to two separate databases. See "A claimed node" in docs/operations.md.
       # A node without a majority has no cluster time either, and other alerts already cover that.
       - alert: QuorateNoClusterTime
         expr: quorate_clock_synchronized == 0 and quorate_ready == 1
@@ -151,14 +151,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} is down to its disk reserve"
-          description: The cluster rejects new counters, idempotency keys and holds. See "A full disk" in docs/operations.md.
+          description: The node exits once the reserve is used up. Unless a majority has space, the cluster rejects new counters, idempotency keys and holds. See "A full disk" in docs/operations.md.
       - alert: QuorateDiskAlmostFull
         expr: quorate_disk_available_bytes < 256 * 1024 * 1024
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
-          description: At its reserve, the cluster rejects new counters. See "A full disk" in docs/operations.md.
+          description: At its reserve, the node goes out of service, or the cluster rejects new counters. See "A full disk" in docs/operations.md.
       - alert: QuorateDiskFillingUp
         expr: predict_linear(quorate_disk_available_bytes[1h], 12 * 3600) < 0
         for: 1h

@@ -182,15 +182,19 @@ function afterFailure(cause: FailureCause) {
   return { recentFailures: status(1, [], metrics).recentFailures };
 }
 
+const FULL = { disk: { used: 1, free: 12e6, isFull: true } };
+
+test('a full disk makes writes fail only if the other nodes are no majority', (t) => {
+  t.like(findingsWith({}, FULL, []), [{ severity: 'warning', headline: 'The disk of node 2 is full' }]);
+  t.regex(findingsWith({}, FULL, [3])[0].headline, /^Writes that need space .* node 2 has a full disk/);
+});
+
 test('what makes writes fail comes first, and nothing then says that they are being committed', (t) => {
-  const full = new Metrics();
-  full.disk = { used: 1, free: 12e6 };
-  full.space = { available: 12e6, reserve: 16e6, isFull: true };
   const noTime = { clock: { isSynchronized: false, wallOffset: 0 } };
   for (const [own, peer, expected] of [
     [noTime, noTime, /^critical: Writes with limits .* 2 of 3 nodes have no cluster time/],
     [{}, noTime, /^warning: Writes with limits .* node 2 has no cluster time/],
-    [{}, { disk: status(2, [], full).disk }, /^critical: Writes that need space .* node 2 has a full disk/],
+    [FULL, FULL, /^critical: Writes that need space .* 2 of 3 nodes have a full disk/],
     [{}, { isLeader: true, keys: { stored: 9, max: 9 } }, /^critical: Writes with new idempotency keys/],
     // Tokens without `assign` are rejected from here on, so such a cluster never reaches its limit.
     [
