@@ -35,6 +35,8 @@ async function afterDisaster(t: ExecutionContext, size: number, backup?: string)
   await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
   const [fresh, old] = [nodes.slice(0, (size + 1) / 2), nodes.slice((size + 1) / 2)];
   for (const node of fresh) await cluster.lose(node);
+  // Requests to an old machine fail only at their timeout.
+  for (const node of old) node.extraFlags = ['--commit-timeout', '1s', '--read-timeout', '1s'];
   await Promise.all(fresh.map((node) => node.start()));
   return { cluster, fresh, old, first: fresh[0] as NodeProcess };
 }
@@ -74,6 +76,7 @@ test.serial('restored nodes serve beside an old machine, which joins once it is 
 
   await machine.stop('SIGKILL');
   await cluster.lose(machine);
+  machine.extraFlags = [];
   await machine.start();
   await expectServing(t, cluster.nodes, 11);
 });
