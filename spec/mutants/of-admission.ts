@@ -161,8 +161,8 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
   {
     name: 'admission: an old machine makes a restored node reject itself',
     file: 'consensus/membership/admission.ts',
-    from: 'return hello.backup !== backup || (',
-    to: 'return (',
+    from: 'if (hello.backup !== backup) return true;',
+    to: '',
     test: [
       'cluster/old-machine.test.ts',
       'an old machine does not stop a restored cluster that has had no write',
@@ -171,7 +171,7 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
   {
     name: 'admission: an old machine with the same backup makes a restored node reject itself',
     file: 'consensus/membership/admission.ts',
-    from: '(!this.#isAboutAnother(hello) && hasVotes(store))',
+    from: '(isStranger || !this.#isAboutAnother(hello)) && hasVotes(store)',
     to: 'false',
     test: [
       'cluster/old-machine.test.ts',

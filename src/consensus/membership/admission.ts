@@ -190,10 +190,17 @@ export class Admission {
    * (spec/tla/membership, Restored.tla). If both name the same backup, the peer may instead be a member that knows of a
    * lost disk. A node without votes then lets itself be rejected, so that it can be replaced.
    */
-  #isFromBeforeRestore({ backup }: Membership, hello: Hello): boolean {
+  #isFromBeforeRestore(current: Membership, hello: Hello): boolean {
     const { store } = this.#options;
+    const { backup, configuration } = current;
     if (backup === undefined || hello.known === null || hello.known.identity === store.identity) return false;
-    return hello.backup !== backup || (!this.#isAboutAnother(hello) && hasVotes(store));
+    if (hello.backup !== backup) return true;
+    // A member may remember a node that this one has replaced. After the first epoch, the configuration tells who is one.
+    const isStranger =
+      configuration.epoch > 1 &&
+      memberNamed(current, hello.id) === null &&
+      !configuration.gone.includes(hello.id);
+    return (isStranger || !this.#isAboutAnother(hello)) && hasVotes(store);
   }
 
   #staleness({ from, known }: Hello): string | null {
