@@ -198,7 +198,8 @@ function fullDisks(view: View): Finding | null {
   return {
     severity: 'critical',
     headline: `Writes that need space are failing: ${nameOrCount(full, view)} ${have} a full disk`,
-    detail: 'The nodes with space are no majority, so the cluster rejects new counters, idempotency keys and holds.',
+    detail:
+      'The nodes with space are no majority, so the cluster rejects new counters, idempotency keys and holds.',
     advice: adviceForFull(full),
   };
 }

@@ -9,6 +9,7 @@ import { MalformedError } from '../../../src/base/bytes.ts';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
 import { VERSION_2_1 } from '../../../src/consensus/register/version.ts';
 import { CorruptStoreError, DamageError, isDamage } from '../../../src/consensus/store/errors.ts';
+import { LOST_ENTRY } from '../../../src/consensus/store/journal.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { Manifest } from '../../../src/consensus/store/manifest.ts';
 import { reinstateStore } from '../../../src/consensus/store/reinstate.ts';
@@ -99,9 +100,10 @@ test('a damaged table of pending increments proves nothing', async (t) => {
   t.is((await start()).predecessor?.drainedAt, null);
 });
 
-test('a journal that was found damaged proves nothing, even if it can be replayed', async (t) => {
+test('a journal that has lost an acknowledged entry proves nothing, even if it can be replayed', async (t) => {
   const { directory, mark, start } = await stored(t);
-  mark(new DamageError(`${directory}/journal-0: the journal is damaged`));
+  mark(new DamageError(`${directory}/journal-0: the journal is damaged: entry 1 ${LOST_ENTRY}`));
+  await t.throwsAsync(reinstateStore(machine, directory), { message: /is damaged, so nothing was changed/ });
   t.is((await start()).predecessor?.drainedAt, null);
 });
 

@@ -386,13 +386,15 @@ export class EntryVerifier {
   }
 
   #damaged(): StoreError {
-    return damaged(
-      this.#location,
-      this.generation,
-      `entry ${this.#number} on the disk is not what was written`,
-    );
+    return damaged(this.#location, this.generation, `entry ${this.#number} ${LOST_ENTRY}`);
   }
 }
+
+/**
+ * Ends the message of a running node that misses an entry which it has acknowledged. Only that node knew where its journal ended. To a later
+ * reader, the loss may look like a torn write, or leave no trace, so a successful replay doesn't refute this verdict.
+ */
+export const LOST_ENTRY = 'on the disk is not what was written';
 
 /**
  * Null unless something follows the generation's last valid entry. A crash leaves a torn entry there, which was never acknowledged.

@@ -23,7 +23,7 @@ import {
   withoutManifest,
 } from './errors.ts';
 import { freeListDamage } from './free-list.ts';
-import { JOURNAL_BYTES, type JournalLocation, recover, tornEntry } from './journal.ts';
+import { JOURNAL_BYTES, type JournalLocation, LOST_ENTRY, recover, tornEntry } from './journal.ts';
 import { damaged } from './lmdb-format.ts';
 import { DATA_FILE } from './lmdb-store.ts';
 import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
@@ -190,7 +190,7 @@ export async function checkStore(machine: StateMachine, path: string): Promise<C
       if (damages.length === 0) unlessDamaged(() => lookUpAll(stored), onDamage);
       // A failing disk may return different bytes each time.
       const { damage } = identification;
-      isOnlyMarked = damage !== undefined && damages.length === 0;
+      isOnlyMarked = damage !== undefined && !damage.endsWith(LOST_ENTRY) && damages.length === 0;
       if (damage !== undefined && !damages.some(({ message }) => message === damage))
         damages.unshift(new StoreError(damage));
     } finally {

@@ -21,7 +21,7 @@ import { verifyDataFile } from './data-file.ts';
 import { openDatabase } from './database.ts';
 import { damagedDirectoryOf, freeBytes, prepareDirectory, syncDirectory, usedBytes } from './directory.ts';
 import { DamageError, isDamage, StoreError, StoreInUseError } from './errors.ts';
-import { JOURNAL_BYTES, recover } from './journal.ts';
+import { JOURNAL_BYTES, LOST_ENTRY, recover } from './journal.ts';
 import { DATA_FILE, type LmdbStoreOptions, openLmdbStore, type ScrubbedStore } from './lmdb-store.ts';
 import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { MIN_RESERVE_BYTES } from './space.ts';
@@ -138,8 +138,8 @@ async function drainedPosition(
   { identity, damage = '' }: Identification,
   scratch: string,
 ): Promise<number | null> {
-  // Recovery takes a damaged last entry for a torn write, and that entry may have been a pending increment.
-  if (/journal-\d: /.test(damage)) return null;
+  // That entry may have been a pending increment.
+  if (damage.endsWith(LOST_ENTRY)) return null;
   const file = join(kept, DATA_FILE);
   const opened = new AsyncDisposableStack();
   try {
