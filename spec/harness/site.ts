@@ -1,8 +1,9 @@
+import { execFile } from 'node:child_process';
 import { existsSync, rmSync } from 'node:fs';
 import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { damageCounter } from '../consensus/store/damaging.ts';
+import { promisify } from 'node:util';
 import type { Operation } from '../history/operation.ts';
 import { writeHistory } from '../trace/client.ts';
 import { examineTraces } from '../trace/examine.ts';
@@ -112,7 +113,10 @@ export class Site {
 
   /** Flips a bit in a stopped instance's record of `counter`. */
   async damage(instance: Instance, counter: string): Promise<void> {
-    await damageCounter(await this.#home(instance), counter);
+    // Opening a store blocks its process, and the clients run in this one.
+    const module = JSON.stringify(import.meta.resolve('../consensus/store/damaging.ts'));
+    const script = `import(${module}).then(({ damageCounter }) => damageCounter(...process.argv.slice(1)))`;
+    await promisify(execFile)(process.execPath, ['--eval', script, await this.#home(instance), counter]);
   }
 
   /** Moves one instance's data to another. Both must be stopped. */

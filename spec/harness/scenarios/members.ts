@@ -138,21 +138,31 @@ const replace: Scenario = {
 /** This only catches hangs. A repair includes two starts of the process. */
 const REPAIR_TIMEOUT_MS = 120_000;
 
+/** The counter whose record is damaged. The clients may not have written any particular one of theirs yet. */
+const VICTIM = 'stock-victim';
+
 const damaged: Scenario = {
   name: 'damaged-disks',
   goal: 'Each of three nodes is damaged once the previous one has been repaired. Each finds the damage and replaces itself without an operator, while the other two keep serving.',
   nodes: 3,
   changesMembers: true,
   load: LOAD,
+  async prepare(stage) {
+    await stage.node(1).request(`/counter/${VICTIM}`, '7');
+  },
   async run(stage) {
     stage.phase('steady');
     await stage.wait(2);
     for (const [index, node] of stage.nodes.entries()) {
       const name = `node ${node.id} is damaged`;
       const others = stage.others(node);
+      await within(
+        `${node.node} has the counter`,
+        async () => (await node.request(`/counter/${VICTIM}/value`)).body === '7',
+      );
       stage.phase(name, sidesOf(others));
       await node.stop('SIGTERM');
-      await stage.site.damage(node, 'stock-42');
+      await stage.site.damage(node, VICTIM);
       node.launch();
       await within(`${node.node} has replaced itself`, () => isHealthy(stage, index + 2), REPAIR_TIMEOUT_MS);
       // A 202 stays in the damaged data. That is only allowed while the cluster says that it is waiting for it.
