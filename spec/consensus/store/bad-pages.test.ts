@@ -148,3 +148,16 @@ test.serial('a checkpoint does not complete if the file has lost one of its tran
   });
   await t.throwsAsync(checkpoint, { message: /the file has gone back/ });
 });
+
+test.serial('salvaging a table reports damage after which LMDB refuses to read on', async (t) => {
+  const { database, file, write } = await opened(t);
+  await write(1);
+  const [first] = leavesOf('registers', pagesOf(readFileSync(file))) as [Page];
+  // Without its flag, the page is neither a leaf nor a branch.
+  overwrite(file, first.number, withFlippedBit(first, 18, 1));
+  const errors: Error[] = [];
+  const transaction = database.root.useReadTransaction();
+  Array.from(database.registers.stored.readable(null, transaction, (error) => errors.push(error)));
+  transaction.done();
+  t.regex(errors.join(), /LMDB cannot read it/);
+});

@@ -353,12 +353,17 @@ export class VerifiedRecords {
     report: Report,
   ): Generator<Row<V>, void> {
     if (table === null) return;
-    const cursor = new Cursor(table, start, transaction);
-    const next = () => unlessDamaged(() => this.#guarded(start ?? '', () => cursor.next() ?? null), report);
+    let cursor: Cursor<V> | undefined;
+    const read = () => {
+      // After some damage, LMDB refuses even a new cursor in the same transaction.
+      cursor ??= new Cursor(table, start, transaction);
+      return cursor.next() ?? null;
+    };
+    const next = () => unlessDamaged(() => this.#guarded(start ?? '', read), report);
     try {
       for (let row = next(); row !== null; row = next()) yield row;
     } finally {
-      cursor.close();
+      cursor?.close();
     }
   }
 
