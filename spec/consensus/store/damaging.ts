@@ -5,6 +5,9 @@ import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { nothing, persist } from './samples.ts';
 
+/** LMDB stores the size of a value 8 bytes before its key. This size tells a witness from its record. */
+const WITNESS_BYTES = 4;
+
 /** Moves all records from the journal to the data file. */
 export async function checkpointAll(directory: string): Promise<void> {
   const store = await openLmdbStore({
@@ -24,7 +27,8 @@ export async function damageCounter(directory: string, counter: string) {
   const bytes = await readFile(file);
   const offsets: number[] = [];
   for (let at = bytes.indexOf(counter); at >= 0; at = bytes.indexOf(counter, at + 1))
-    if (bytes.readUInt16LE(at - 2) === counter.length) offsets.push(at + counter.length - 1);
+    if (bytes.readUInt16LE(at - 2) === counter.length && bytes.readUInt32LE(at - 8) !== WITNESS_BYTES)
+      offsets.push(at + counter.length - 1);
   if (offsets.length === 0) throw new Error(`${file} has no record for ${counter}`);
   const flip = async (current: string) => {
     const path = join(current, 'quorate.mdb');

@@ -10,6 +10,7 @@ import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
 import { VERSION_2_1 } from '../../../src/consensus/register/version.ts';
 import { CorruptStoreError, DamageError, isDamage } from '../../../src/consensus/store/errors.ts';
 import { LOST_ENTRY } from '../../../src/consensus/store/journal.ts';
+import { unreadable } from '../../../src/consensus/store/lmdb-format.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { Manifest } from '../../../src/consensus/store/manifest.ts';
 import { reinstateStore } from '../../../src/consensus/store/reinstate.ts';
@@ -89,6 +90,16 @@ test('a store with pending increments is not drained, and check lists them', asy
     (await quorate('check', '3.damaged', '--data', data)).output,
     /Pending increments:\n {2}"pears" +\d+\n.*members forget/s,
   );
+});
+
+test('a journal with an invalid last entry proves nothing, because that may be a pending increment', async (t) => {
+  const { directory, mark, start } = await stored(t, {
+    writes: [allPendingOf({ counter: 'pears', pending: pending(1) })],
+  });
+  const file = join(directory, 'journal-0');
+  await writeFile(file, (await readFile(file, 'latin1')).replace('pears', 'pearr'), 'latin1');
+  mark();
+  t.is((await start()).predecessor?.drainedAt, null);
 });
 
 test('a damaged table of pending increments proves nothing', async (t) => {
@@ -188,6 +199,12 @@ test('errors of decoding, permissions and space start no repair', async (t) => {
   const failed = (code: string) =>
     new DamageError('it cannot be read', { cause: Object.assign(new Error(), { code }) });
   t.deepEqual(['EACCES', 'ENOSPC', 'EMFILE', 'EIO'].map(failed).map(isDamage), [false, false, false, true]);
+});
+
+test('a key of an impossible size is damage, although lmdb-js 2 gives that error no code', (t) => {
+  t.true(
+    isDamage(unreadable({ file: 'file', name: 'registers' }, 'key', new Error('Invalid key size 4000'))),
+  );
 });
 
 for (const isSetAside of [false, true])

@@ -49,9 +49,15 @@ export function isDamage(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   if (!(error instanceof DamageError)) return isDamage(error.cause);
   if (error.cause === undefined) return true;
-  // LMDB's own codes are negative.
   const { code } = error.cause as { readonly code?: unknown };
-  return code === 'EIO' || (typeof code === 'number' && code < 0) || isDamage(error.cause);
+  return code === 'EIO' || isLmdbDamage(error.cause) || isDamage(error.cause);
+}
+
+/** LMDB's own codes are negative, unlike those that it passes on from the operating system, such as ENOMEM, which say nothing about the data. */
+export function isLmdbDamage(error: unknown): boolean {
+  const { code, message } = error as { readonly code?: unknown; readonly message?: unknown };
+  // lmdb-js checks the length of a key that it reads by itself, and gives that error no code.
+  return typeof code === 'number' ? code < 0 : String(message).startsWith('Invalid key size');
 }
 
 /** A record is not what was written. */

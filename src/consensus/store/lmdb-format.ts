@@ -1,7 +1,8 @@
 /** How keys and records look in LMDB, for both threads. Each record starts with a CRC-32 of its key and content. */
+
 import { statSync } from 'node:fs';
 import crc32 from 'crc-32';
-import { CorruptStoreError } from './errors.ts';
+import { CorruptStoreError, isLmdbDamage } from './errors.ts';
 
 /** Identifies a data file and its lock file. */
 export function inodesOf(file: string): string {
@@ -117,15 +118,9 @@ export function damaged(table: TableLocation, key: string, what: string, options
   return error;
 }
 
-/**
- * LMDB detects some kinds of corruption, but its errors don't name the file. Their codes are negative, unlike those that it passes on
- * from the operating system, such as ENOMEM, which say nothing about the data.
- */
+/** LMDB detects some kinds of corruption, but its errors don't name the file. */
 export function unreadable(table: TableLocation, key: string, cause: unknown): CorruptStoreError {
-  const { code, message } = cause as { readonly code?: unknown; readonly message?: unknown };
-  // lmdb-js checks the length of a key that it reads by itself, and gives that error no code.
-  const isDamage = typeof code === 'number' ? code < 0 : String(message).startsWith('Invalid key size');
-  const location = isDamage ? table : { file: table.file, name: table.name };
+  const location = isLmdbDamage(cause) ? table : { file: table.file, name: table.name };
   return damaged(location, key, 'LMDB cannot read it', { cause });
 }
 

@@ -21,7 +21,7 @@ import { verifyDataFile } from './data-file.ts';
 import { openDatabase } from './database.ts';
 import { damagedDirectoryOf, freeBytes, prepareDirectory, syncDirectory, usedBytes } from './directory.ts';
 import { DamageError, isDamage, StoreError, StoreInUseError } from './errors.ts';
-import { JOURNAL_BYTES, LOST_ENTRY, recover } from './journal.ts';
+import { JOURNAL_BYTES, LOST_ENTRY, recover, tornEntry } from './journal.ts';
 import { DATA_FILE, type LmdbStoreOptions, openLmdbStore, type ScrubbedStore } from './lmdb-store.ts';
 import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { MIN_RESERVE_BYTES } from './space.ts';
@@ -151,7 +151,10 @@ async function drainedPosition(
     opened.defer(() => database.root.close());
     const contents = new Contents(database, machine);
     const journal = { directory: kept, identity, durability: 'process', bytes: JOURNAL_BYTES } as const;
-    restore(contents, journal, await recover(journal, firstGeneration(file, contents, identity)));
+    const recovered = await recover(journal, firstGeneration(file, contents, identity));
+    // On a disk that is known to be bad, an invalid last entry may well have been acknowledged.
+    if (tornEntry(journal, recovered.current) !== null) return null;
+    restore(contents, journal, recovered);
     const hasPending = database.allPending.keys({ after: null, limit: 1 }).length > 0;
     return hasPending ? null : contents.totals.position;
   } finally {
