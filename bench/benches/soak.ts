@@ -9,7 +9,7 @@ import type { Report } from '../report/report.ts';
 import { interruptible } from '../resources.ts';
 import { Certificates } from '../soak/certificates.ts';
 import { faults, type Stage } from '../soak/faults.ts';
-import { growthOf, SETTLED } from '../soak/growth.ts';
+import { growthOf, type Point, SETTLED } from '../soak/growth.ts';
 import { Plans } from '../soak/plans.ts';
 import { PolicyFile } from '../soak/policy-file.ts';
 import { Traffic } from '../soak/traffic.ts';
@@ -25,6 +25,8 @@ const CALM_SECONDS = 60;
 const PURGE_SECONDS = 300;
 /** A shorter run gets no verdict on growth, because the nodes' caches are still filling after its first third. */
 const MIN_JUDGED_SECONDS = 210;
+/** Open connections and latency also follow the faults and the machine's other load, so they may rise by this fraction. */
+const NOISY_TOLERANCE = 0.25;
 const COUNTERS = 10_000;
 const FEW_COUNTERS = 100;
 /** What a row takes on disk, according to docs/scaling.md. */
@@ -245,16 +247,26 @@ function levelsOf(parts: readonly Part[], survivor: string): LineOf<'flatness'>[
     series(({ nodes }) => nodes.find(({ name }) => name === survivor)?.[what]);
   // Records and keys pile up until the first ones are purged, which must happen in the part of the run that is ignored.
   const stored = (parts.at(-1)?.at ?? 0) * SETTLED < PURGE_SECONDS ? [] : (['records', 'keys'] as const);
-  const watched = [
+  const watched: { name: string; unit: string; points: readonly Point[]; tolerance?: number }[] = [
     { name: 'heap', unit: 'MB', points: ofSurvivor('heap') },
     { name: 'disk', unit: 'MB', points: ofSurvivor('disk') },
-    { name: 'descriptors', unit: '', points: ofSurvivor('descriptors') },
+    { name: 'descriptors', unit: '', points: ofSurvivor('descriptors'), tolerance: NOISY_TOLERANCE },
     ...stored.map((name) => ({ name, unit: '', points: ofSurvivor(name) })),
-    { name: 'latency, median', unit: 'ms', points: series(({ latency }) => latency.p50) },
-    { name: 'latency, p99', unit: 'ms', points: series(({ latency }) => latency.p99) },
+    {
+      name: 'latency, median',
+      unit: 'ms',
+      points: series(({ latency }) => latency.p50),
+      tolerance: NOISY_TOLERANCE,
+    },
+    {
+      name: 'latency, p99',
+      unit: 'ms',
+      points: series(({ latency }) => latency.p99),
+      tolerance: NOISY_TOLERANCE,
+    },
   ];
-  return watched.flatMap(({ name, unit, points }) => {
-    const growth = growthOf(points, MIN_JUDGED_SECONDS);
+  return watched.flatMap(({ name, unit, points, tolerance }) => {
+    const growth = growthOf(points, MIN_JUDGED_SECONDS, tolerance);
     return growth === null ? [] : [{ name, unit, ...growth }];
   });
 }

@@ -16,18 +16,24 @@ export const SETTLED = 1 / 3;
 const STRETCH = 1 / 6;
 /** With fewer samples in a stretch, a single fault could decide the verdict. */
 const MIN_SAMPLES = 3;
-/** Growth by less than this fraction is ignored. */
-const NEGLIGIBLE = 0.05;
+const DEFAULT_TOLERANCE = 0.05;
 
-/** Returns null if the run ended before it reached `minProgress`, or has too few points. */
-export function growthOf(points: readonly Point[], minProgress: number): Growth | null {
+/**
+ * Growth by less than the fraction `tolerance` is ignored. Returns null if the run ended before it reached `minProgress`, or has
+ * too few points.
+ */
+export function growthOf(
+  points: readonly Point[],
+  minProgress: number,
+  tolerance = DEFAULT_TOLERANCE,
+): Growth | null {
   const end = points.at(-1)?.[0] ?? 0;
   const between = (from: number, to: number) =>
     points.filter(([at]) => at >= from * end && at <= to * end).map(([, value]) => value);
   const [earlier, last] = [between(SETTLED, SETTLED + STRETCH), between(1 - STRETCH, 1)];
   if (end < minProgress || Math.min(earlier.length, last.length) < MIN_SAMPLES) return null;
   // Most of the last samples must exceed most of the earlier ones, which a spike or a sawtooth doesn't bring about.
-  const grows = quantile(last, 0.25) > (1 + NEGLIGIBLE) * quantile(earlier, 0.75);
+  const grows = quantile(last, 0.25) > (1 + tolerance) * quantile(earlier, 0.75);
   return { before: quantile(earlier, 0.5), after: quantile(last, 0.5), grows };
 }
 

@@ -25,6 +25,7 @@ test('noise, a sawtooth, a spike and growth during startup all count as flat', (
 test('a leak is detected despite noise', (t) => {
   const leak = series((seconds, random) => 100 + (20 * seconds) / HOUR + random.between(-2, 2));
   t.true(growthOf(leak, 0)?.grows);
+  t.false(growthOf(leak, 0, 0.25)?.grows, 'it is within this tolerance');
   t.deepEqual(
     growthOf(
       series((seconds) => (seconds < 2_000 ? 100 : 110)),
