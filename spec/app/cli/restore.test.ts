@@ -154,6 +154,14 @@ test('at the same position, a local export wins, because it has pending writes t
   for (const order of [files, files.toReversed()]) t.is(latestOf(order).path, 'survivor');
 });
 
+test('at the same position, the export of an intact node wins over that of a damaged one', (t) => {
+  const files = [
+    fileAt('damaged', 'a1', { consistency: 'local', damaged: 1 }),
+    fileAt('intact', 'a1', { consistency: 'local' }),
+  ];
+  for (const order of [files, files.toReversed()]) t.is(latestOf(order).path, 'intact');
+});
+
 test('the operator must choose if a file is from 1.x, or the latest is from a damaged node', (t) => {
   const [old, damaged] = [fileAt('old', '', { cluster: [] }), fileAt('damaged', 'a2', { damaged: 1 })];
   t.throws(() => latestOf([old, fileAt('new', 'a1')]), { message: /old does not say which cluster/ });
