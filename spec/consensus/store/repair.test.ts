@@ -80,6 +80,13 @@ test('a damaged counter does not hide that there are no pending increments', asy
   t.is(typeof (await start()).predecessor?.drainedAt, 'number');
 });
 
+test('damage that is found while the old store opens does not stop the new one', async (t) => {
+  const { directory, id, start } = await stored(t);
+  await damageCounter(directory, 'generation');
+  const store = await start({ damaged: (error) => t.fail(`the node was told to stop: ${error.message}`) });
+  t.is(store.predecessor?.id, id);
+});
+
 test('a store with pending increments is not drained, and check lists them', async (t) => {
   const { data, mark, start } = await stored(t, {
     writes: [allPendingOf({ counter: 'pears', pending: pending(1) })],

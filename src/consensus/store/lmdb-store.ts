@@ -90,7 +90,7 @@ export interface LmdbStoreOptions {
   /** Called after each checkpoint. The time includes its pauses. */
   readonly checkpointed?: Wrote;
   readonly space?: SpaceListener;
-  /** Called once, asynchronously, when any reader has found damage. The node must stop, and can't open this store again. */
+  /** Called once, asynchronously, when a reader of the open store has found damage. The node must stop, and can't open it again. */
   readonly damaged?: (error: Error) => void;
 }
 
@@ -107,8 +107,9 @@ export async function openLmdbStore(options: LmdbStoreOptions): Promise<Scrubbed
   let manifest: Manifest | null = null;
   try {
     manifest = new Manifest(directory);
+    const damaged = Promise.withResolvers<Error>();
     const onDamage = (error: Error) => {
-      if (manifest?.markDamaged(error)) queueMicrotask(() => options.damaged?.(error));
+      if (manifest?.markDamaged(error)) damaged.resolve(error);
     };
     const { journalBytes = JOURNAL_BYTES } = options;
     const opened = await openDataDirectory(join(directory, DATA_FILE), manifest, {
@@ -118,7 +119,10 @@ export async function openLmdbStore(options: LmdbStoreOptions): Promise<Scrubbed
     });
     const space = new SpaceMonitor(directory, opened.contents.database, opened.journal, options.space);
     await space.measure();
-    return new LmdbStore(directory, manifest, opened, space, onDamage, options);
+    const store = new LmdbStore(directory, manifest, opened, space, onDamage, options);
+    // If opening fails, the caller may go on with another store, which this damage must not stop.
+    void damaged.promise.then(options.damaged);
+    return store;
   } catch (error) {
     manifest?.release();
     if (error instanceof StoreInUseError || error instanceof FullDiskError) throw error;
