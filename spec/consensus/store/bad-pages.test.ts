@@ -62,6 +62,29 @@ for (const records of ['registers', 'entries', 'allPending', 'due', 'dueEntries'
         t.is(await run({ damage: inTheMiddle, isOpen: writes, writes }), 'found');
       });
 
+for (const [table, key] of [
+  ['meta', 'commits'],
+  ['meta.witnesses', 'generation'],
+] as const)
+  test.serial(`an export has every counter although "${key}" in ${table} is damaged`, async (t) => {
+    const directory = await temporaryDirectory(t);
+    cpSync(template, directory, { recursive: true });
+    const damages: Error[] = [];
+    const names = () =>
+      withStoredSnapshot(
+        COUNTER_MACHINE,
+        directory,
+        (error) => damages.push(error),
+        async (snapshot) => Array.from(snapshot.counters(), ([name]) => name),
+      );
+    const all = await names();
+    const [page] = leavesOf(table) as [Page];
+    const node = page.nodes.find((one) => one.key.toString() === key) as Node;
+    overwrite(join(directory, DATA_FILE), page.number, withFlippedBit(page, lastByteOf(node) + 2, 1));
+    t.deepEqual(await names(), all);
+    t.regex(String(damages), new RegExp(`meta/${key} is damaged`));
+  });
+
 test.serial('a scan that ends early in both tables is not taken for the end', async (t) => {
   const { database, file, write } = await opened(t);
   await write(1);

@@ -175,7 +175,7 @@ function spawnMember(
   return member;
 }
 
-/** A node that finds damage exits, and repairs itself when it starts again. It can do that only once. */
+/** A node that finds damage exits, and repairs itself when it starts again. One that can't exits before it listens, and stays down. */
 async function restartAfterFailure(
   members: LocalMember[],
   index: number,
@@ -188,6 +188,7 @@ async function restartAfterFailure(
   if (stopping.aborted || member.process.exitCode !== STORE_FAILED || member.redisUrl === null) return;
   const portOf = (url: string) => Number(url.split(':').at(-1));
   members[index] = spawnMember(index, portOf(member.url), portOf(member.redisUrl), data, options);
+  return restartAfterFailure(members, index, data, options, stopping);
 }
 
 /** Also configures a member that has just started listening. */

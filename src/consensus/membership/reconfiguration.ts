@@ -206,7 +206,10 @@ export function replaceableVoter(core: LocalNode, id: NodeId): KnownNode | Confi
   const { membership } = core.members;
   const { voters } = membersOf(membership);
   const voter = voters.find(({ name }) => name === id);
-  if (voter === undefined) return conflict(`the damaged store ${id} is not a voter`);
+  if (voter === undefined)
+    return conflict(
+      `the damaged store ${id} is not a voter. If the node has lost its data since it was repaired, run: quorate members replace ADDRESS ADDRESS --forget`,
+    );
   if (core.alive.has(id)) return conflict(`the store ${id} is still running at ${voter.address}`);
   if (!voters.some(({ name }) => name === membership.self))
     return unavailable(`${membership.address} was removed from the cluster`);

@@ -29,12 +29,14 @@ export interface DatabaseOptions {
   readonly readOnlyLink?: string | null;
   readonly onDamage?: OnDamage | undefined;
   readonly witnesses?: TableOptions['witnesses'];
+  /** Uses the records of `meta` even if their witnesses differ, because nothing else can be read without them. The caller must scan it. */
+  readonly salvagesMeta?: boolean;
 }
 
 export function openDatabase(
   file: string,
   durability: Durability,
-  { readOnlyLink = null, onDamage, witnesses = 'required' }: DatabaseOptions = {},
+  { readOnlyLink = null, onDamage, witnesses = 'required', salvagesMeta = false }: DatabaseOptions = {},
 ) {
   // If a table's name is damaged, an empty table must not take its place.
   const isNew = !existsSync(file);
@@ -57,13 +59,18 @@ export function openDatabase(
       ...(isAddressSpaceLimited() ? {} : { mapSize: MAP_BYTES }),
     } as const;
     root = open<Buffer, Key>(readOnlyLink ?? file, { ...options });
-    const tableOptions = { create: isNew, witnesses, beforeRead: () => commits.verify() };
+    // A file that nothing writes to can't go back behind a commit.
+    const beforeRead = readOnlyLink === null ? () => commits.verify() : undefined;
+    const tableOptions = { create: isNew, witnesses, beforeRead };
     const tableOf = (name: string, maxKeyBytes?: number) =>
       new Table({ file, name, onDamage }, root as RootDatabase, tableOptions, maxKeyBytes);
     const registers = tableOf('registers');
     const entries = tableOf('entries', MAX_ENTRY_KEY_BYTES);
     const allPending = tableOf('allPending');
-    const meta = tableOf('meta');
+    const meta = new Table({ file, name: 'meta', onDamage }, root, {
+      ...tableOptions,
+      salvages: salvagesMeta,
+    });
     const commits: CommitCounter = new CommitCounter({ file, onDamage }, root, { witnesses });
     const writer = new Writer(root, file, options, commits, onDamage);
     const dueIndex = new DueIndex(root, writer, 'due', registers, tableOptions);

@@ -79,6 +79,7 @@ async function openReadOnly(machine: StateMachine, path: string, onDamage: OnDam
     const database = openDatabase(file, 'process', {
       readOnlyLink: join(lockDirectory, DATA_FILE),
       witnesses: isWitnessed ? 'optional' : 'ignored',
+      salvagesMeta: true,
     });
     opened.defer(() => database.root.close());
     for (const { name, witnesses } of database.tables)
@@ -217,7 +218,8 @@ export async function checkStore(machine: StateMachine, path: string): Promise<C
 }
 
 function scan(contents: Contents, onDamage: OnDamage): Omit<StoreContents, 'format' | 'identification'> {
-  const { registers, entries, allPending } = contents.database;
+  const { registers, entries, allPending, meta } = contents.database;
+  for (const _ of meta.stored.readable(null, undefined, onDamage));
   let keys = 0;
   for (const [key, { content }] of entries.intact(contents.entryRecords, onDamage)) {
     // A node decodes the content only when the key is used again.

@@ -32,7 +32,9 @@ export interface TableOptions {
   /** `created` and `optional` allow the witnesses to be missing. Use `ignored` to read what 2.0 may have written without them. */
   readonly witnesses?: 'required' | 'created' | 'optional' | 'ignored';
   /** Called before each read that has no transaction of its own. It may throw a CorruptStoreError. */
-  readonly beforeRead?: () => void;
+  readonly beforeRead?: (() => void) | undefined;
+  /** For offline reading: `get` returns any record that matches its own checksum, even if its witness differs. */
+  readonly salvages?: boolean;
 }
 
 type Report = (error: CorruptStoreError) => void;
@@ -85,6 +87,7 @@ export class VerifiedRecords {
   readonly #table: TableLocation;
   readonly #format: TableFormat;
   readonly #beforeRead: (() => void) | undefined;
+  readonly #salvages: boolean;
   /** Without witnesses, the result of verifying the whole table: the first damage, null if there is none, or undefined before that. */
   #verdict: CorruptStoreError | null | undefined;
 
@@ -100,6 +103,7 @@ export class VerifiedRecords {
     this.#table = table;
     this.#format = format;
     this.#beforeRead = options.beforeRead;
+    this.#salvages = options.salvages ?? false;
     this.database = open(table.name, RECORDS, create);
     this.witnesses =
       witnesses === 'ignored'
@@ -122,7 +126,10 @@ export class VerifiedRecords {
       for (const _ of this.after(key, transaction)) break;
       return null;
     } catch (error) {
-      throw this.#asDamage(key, error);
+      const read = () => this.database.get(key, transaction && { transaction });
+      const salvaged = this.#salvages ? this.#salvage(key, read, transaction, () => {}) : null;
+      if (salvaged === null) throw this.#asDamage(key, error);
+      return salvaged.content;
     }
   }
 
