@@ -14,6 +14,7 @@ import { describe, type Operation } from '../history/operation.ts';
 import type { CreateCore } from './host.ts';
 import { Host, type Process, type Settings } from './host.ts';
 import { Network } from './network.ts';
+import { Repairs } from './repairs.ts';
 import { watch } from './sending.ts';
 import { readSnapshot, type Snapshotted } from './snapshot.ts';
 import { Violation } from './violation.ts';
@@ -43,6 +44,7 @@ export interface ClusterOptions extends Settings {
  */
 export class Cluster<T extends Types = Types, C extends Core = Core> {
   readonly network: Network;
+  readonly repairs: Repairs;
   readonly #world: World<T>;
   readonly #hosts = new Map<NodeId, Host<T, C>>();
   readonly #late: Set<NodeId>;
@@ -60,6 +62,7 @@ export class Cluster<T extends Types = Types, C extends Core = Core> {
     createCore: CreateCore<C>,
   ) {
     this.#world = world;
+    this.repairs = new Repairs(world, this);
     this.#late = new Set(late);
     this.#readsPages = readsPages;
     for (const node of [...world.nodes, ...world.spares]) {
@@ -185,6 +188,7 @@ export class Cluster<T extends Types = Types, C extends Core = Core> {
       throw new Violation('durable', `${node} is in epoch ${configuration.epoch} before that is durable`);
     if (!history.enter(configuration)) return;
     history.count('epoch');
+    this.repairs.entered();
     const before = this.#nodesOf(configuration.before).map((one) => this.host(one));
     const isAway = (other: Host) =>
       !other.isAwake || (other.node !== node && !this.network.reaches(node, other.node));

@@ -2,6 +2,7 @@ import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { drawChanges } from './changes.ts';
 import type { ClusterOptions } from './cluster.ts';
+import { drawDamage } from './damage.ts';
 import { drawLaggingVoters, drawRemovedOrigins, drawRivals } from './membership-profiles.ts';
 import { drawFailpoints, drawLostDisks, drawRecoveries, drawSlowPromises } from './profiles.ts';
 import {
@@ -72,6 +73,11 @@ export function drawPlan(seed: number): Plan {
 export function drawChangingPlan(seed: number): Plan {
   const random = rng(seed, 'changes');
   return planOf(seed, random, random.pick(MEMBERSHIP_PROFILES));
+}
+
+/** A run in which nodes find damage, and are replaced without an operator. */
+export function drawRepairingPlan(seed: number): Plan {
+  return planOf(seed, rng(seed, 'repair'), drawDamage);
 }
 
 /** A run in which reads take a snapshot of all counters. */

@@ -31,6 +31,9 @@ export interface RunReport extends Report {
   readonly slowestIncrement: number;
 }
 
+/** Longer than the timeout of a read. */
+const LAST_REQUESTS_MS = 4_000;
+
 const FINAL_CHECKS = { chain, once, shown, linearizable, recorded, monotone };
 
 type CreateCluster<T extends Types> = (world: World<T>, options: Plan & ClusterOptions) => Cluster;
@@ -80,13 +83,8 @@ function run<T extends Types>(
     for (const step of steps) agenda.after(step.at, () => perform(step, cluster, world));
     agenda.runUntil(FAULT_PHASE_MS);
     cluster.heal();
-    must('converges', () => converge(world, cluster));
-    must('settles', () => settle(world, cluster));
-    const convergedIn = agenda.now - FAULT_PHASE_MS;
-    must('quiet', () => fallSilent(world, cluster));
-    must('serves', () => serveEverywhere(world, cluster, counters));
-    must('value converges', () => valueEverywhere(world, cluster, counters));
-    const finals = must('agrees', () => readEverywhere(world, cluster, counters));
+    const isRepaired = must('repaired', () => cluster.repairs.finish());
+    const { finals, convergedIn } = (isRepaired ? recover : awaitRestore)(world, cluster, counters);
     for (const [invariant, check] of Object.entries(FINAL_CHECKS)) must(invariant, () => check(history));
     must('kept', () => kept(history, finals));
     return {
@@ -110,6 +108,40 @@ function run<T extends Types>(
       virtualMs: agenda.now,
     };
   });
+}
+
+interface Ending {
+  /** The total of each counter. */
+  readonly finals: ReadonlyMap<string, bigint>;
+  readonly convergedIn: number;
+}
+
+function recover(world: World, cluster: Cluster, counters: readonly string[]): Ending {
+  must('converges', () => converge(world, cluster));
+  must('settles', () => settle(world, cluster));
+  const convergedIn = world.agenda.now - FAULT_PHASE_MS;
+  must('quiet', () => fallSilent(world, cluster));
+  must('serves', () => serveEverywhere(world, cluster, counters));
+  must('value converges', () => valueEverywhere(world, cluster, counters));
+  const finals = must('agrees', () => readEverywhere(world, cluster, counters));
+  return { finals, convergedIn };
+}
+
+/** Too many nodes are damaged. Requests may fail from now on, but the final checks apply to any response that they get. */
+function awaitRestore({ agenda, history }: World, cluster: Cluster, counters: readonly string[]): Ending {
+  history.count('needs a restore');
+  for (const { node } of cluster.hosts) {
+    for (const counter of counters) {
+      cluster.increment(node, counter, null);
+      cluster.read(node, counter, false);
+      cluster.value(node, counter);
+    }
+  }
+  agenda.runUntil(agenda.now + LAST_REQUESTS_MS);
+  // Without a majority, a 202 stays pending on its node.
+  for (const { node } of cluster.hosts) history.release(node);
+  const totalOf = (counter: string) => history.chosen.get(counter)?.at(-1)?.state.total ?? 0n;
+  return { finals: new Map(counters.map((counter) => [counter, totalOf(counter)])), convergedIn: 0 };
 }
 
 export function countByName(names: readonly string[]): Record<string, number> {

@@ -32,6 +32,17 @@ type Operate =
   | { readonly kind: 'configure'; readonly node: NodeId }
   | { readonly kind: 'jump'; readonly node: NodeId; readonly ticks: number }
   | { readonly kind: 'wipe'; readonly node: NodeId }
+  /**
+   * The node finds damage, right away or at its next `moment`. Its new store is up after `for` milliseconds, which include any
+   * crashes on the way. Without `provesDrained`, a crash or the damage keeps it from reading the old pending increments.
+   */
+  | {
+      readonly kind: 'damage';
+      readonly node: NodeId;
+      readonly moment: Moment | null;
+      readonly for: number;
+      readonly provesDrained: boolean;
+    }
   | { readonly kind: 'move leader'; readonly node: NodeId; readonly to: NodeId | null }
   /** An operator asks `node` to change the membership. `forgets` also forgets removed nodes that are down. */
   | {
@@ -107,6 +118,10 @@ export function perform(step: Step, cluster: Cluster, world: World): void {
     case 'wipe':
       cluster.wipe(step.node);
       cluster.host(step.node).start();
+      break;
+    case 'damage':
+      if (step.moment === null) cluster.repairs.damage(step);
+      else cluster.host(step.node).setFailpoint(step.moment, () => cluster.repairs.damage(step));
       break;
     case 'failpoint':
       cluster.host(step.node).setFailpoint(step.moment, () => {

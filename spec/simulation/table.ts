@@ -8,6 +8,7 @@ import type { Simulation } from './simulation.ts';
 const TABLE = {
   basic: ['counter/run.ts', 'BASIC', 'increment and read under all kinds of faults (the default)'],
   changes: ['counter/run.ts', 'CHANGES', 'add, remove and replace nodes'],
+  repair: ['counter/run.ts', 'REPAIR', 'damage nodes, which must get themselves replaced'],
   exports: ['counter/run.ts', 'EXPORTS', 'read from snapshots of all counters'],
   handovers: ['counter/run.ts', 'HANDOVERS', 'move the leadership and stop nodes gracefully'],
   plain: ['plain/run.ts', 'PLAIN', 'all of the above on the core alone, with a state machine that only adds'],

@@ -110,25 +110,12 @@ export class Reconfiguration {
    * Replaces one damaged voter with the new store at its address. Unlike `change`, it probes no other address: a node whose disk is
    * only unmounted would look new too. Resolves with null once the change is chosen.
    */
-  async replaceDamaged({ id, predecessor, drainedAt }: Replacement): Promise<ConfigResult | null> {
+  async replaceDamaged(replacement: Replacement): Promise<ConfigResult | null> {
     const core = this.#options.core();
     if (core === null) return unavailable('this node has left the cluster');
-    const damaged = replaceableVoter(core, predecessor);
-    if ('type' in damaged) return damaged;
-    const { membership } = core.members;
-    if (isRemoved(membership, id))
-      return needsEmptyStore(damaged.address, 'was previously removed from this cluster');
-    const members = membersOf(membership).voters.map((voter) => ({
-      address: voter.address,
-      id: voter.name === predecessor ? id : voter.id,
-    }));
-    const joining = [damaged.address];
-    const responded = core.alive.size + 1;
-    const found = { members, responded, awaited: joining, joining, isUnchanged: false, hasMoved: false };
-    // If this node has seen a later write of the old store, that write may have been a pending increment.
-    const isDrained = drainedAt !== null && drainedAt >= (core.instanceOf(predecessor)?.position ?? 0);
-    const change = { voters: members, drained: isDrained ? [predecessor] : [] };
-    return this.#decide(core, membership.configuration.epoch, found, change, {});
+    const plan = planRepair(core, replacement);
+    if ('type' in plan) return plan;
+    return this.#decide(core, core.members.membership.configuration.epoch, plan.found, plan.change, {});
   }
 
   /**
@@ -147,27 +134,6 @@ export class Reconfiguration {
     return false;
   }
 
-  /** Returns the reason why a change can't start now, or null if it can. */
-  #checkPreconditions(core: LocalNode, { members, responded }: ProbeResult): ConfigResult | null {
-    const { membership } = core.members;
-    if (core.alive.size < majority(membership.configuration.voters.length))
-      return unavailable(
-        `cannot reach a majority of the current nodes; nothing was changed; ${SEE_RECOVERY}`,
-      );
-    if (responded < majority(members.length))
-      return unavailable('cannot reach a majority of the listed nodes; nothing was changed');
-    const { voters } = membersOf(membership);
-    if (core.members.isCaughtUp && caughtUpVoters(core).length >= majority(voters.length)) return null;
-    const progress = voters.map(
-      ({ name, address }) => `${address} ${Math.floor(100 * core.members.carriedOver(name))}%`,
-    );
-    return {
-      type: 'conflict',
-      reason: `the state transfer for the previous change is still in progress (${progress.join(', ')}); nothing was changed`,
-      isTransient: true,
-    };
-  }
-
   /** Proposes `change` to the voters of `epoch`. Returns null if they chose it. */
   async #decide(
     core: LocalNode,
@@ -181,7 +147,7 @@ export class Reconfiguration {
     const { address } = core.members.membership;
     if (!isDecided()) {
       const rejection =
-        this.#checkPreconditions(core, found) ??
+        checkPreconditions(core, found) ??
         (await vetoOf(request, found.joining)) ??
         (await reserve(this.#options, found.joining, address, core.version));
       if (rejection !== null && !isDecided()) return rejection;
@@ -199,7 +165,51 @@ export class Reconfiguration {
   }
 }
 
+/** Returns the reason why a change can't start now, or null if it can. */
+export function checkPreconditions(
+  core: LocalNode,
+  { members, responded }: ProbeResult,
+): ConfigResult | null {
+  const { membership } = core.members;
+  if (core.alive.size < majority(membership.configuration.voters.length))
+    return unavailable(`cannot reach a majority of the current nodes; nothing was changed; ${SEE_RECOVERY}`);
+  if (responded < majority(members.length))
+    return unavailable('cannot reach a majority of the listed nodes; nothing was changed');
+  const { voters } = membersOf(membership);
+  if (core.members.isCaughtUp && caughtUpVoters(core).length >= majority(voters.length)) return null;
+  const progress = voters.map(
+    ({ name, address }) => `${address} ${Math.floor(100 * core.members.carriedOver(name))}%`,
+  );
+  return {
+    type: 'conflict',
+    reason: `the state transfer for the previous change is still in progress (${progress.join(', ')}); nothing was changed`,
+    isTransient: true,
+  };
+}
+
 type Replacement = NonNullable<JoinStatus['replacement']>;
+
+/** The change that replaces a damaged voter, or why this node can't propose it. It does no I/O, so that the simulation can call it. */
+export function planRepair(
+  core: LocalNode,
+  { id, predecessor, drainedAt }: Omit<Replacement, 'fingerprint'>,
+): { readonly found: ProbeResult; readonly change: NodeChange } | ConfigResult {
+  const damaged = replaceableVoter(core, predecessor);
+  if ('type' in damaged) return damaged;
+  const { membership } = core.members;
+  if (isRemoved(membership, id))
+    return needsEmptyStore(damaged.address, 'was previously removed from this cluster');
+  const members = membersOf(membership).voters.map((voter) => ({
+    address: voter.address,
+    id: voter.name === predecessor ? id : voter.id,
+  }));
+  const joining = [damaged.address];
+  const responded = core.alive.size + 1;
+  const found = { members, responded, awaited: joining, joining, isUnchanged: false, hasMoved: false };
+  // If this node has seen a later write of the old store, that write may have been a pending increment.
+  const isDrained = drainedAt !== null && drainedAt >= (core.instanceOf(predecessor)?.position ?? 0);
+  return { found, change: { voters: members, drained: isDrained ? [predecessor] : [] } };
+}
 
 /** The voter `id` if this node can coordinate its repair, and otherwise why it can't. */
 export function replaceableVoter(core: LocalNode, id: NodeId): KnownNode | ConfigResult {
