@@ -18,7 +18,7 @@ import { type KnownNode, type Membership, membersOf } from '../cluster/membershi
 import { tryParseJson } from '../codec/configuration.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
-import { type ClusterVersion, LATEST_VERSION, VERSION_2_1 } from '../register/version.ts';
+import { type ClusterVersion, LATEST_VERSION } from '../register/version.ts';
 import { FORBIDDEN, type HelloResult } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { RequestPeer } from '../transport/peer-client.ts';
@@ -223,7 +223,8 @@ export function replaceableVoter(core: LocalNode, id: NodeId): KnownNode | Confi
   if (core.alive.has(id)) return conflict(`the store ${id} is still running at ${voter.address}`);
   if (!voters.some(({ name }) => name === membership.self))
     return unavailable(`${membership.address} was removed from the cluster`);
-  return core.version >= VERSION_2_1 ? voter : conflict('the cluster version is still 2.0');
+  // The cluster version doesn't matter. The damaged store may be the only one that had raised it, and it can't rise without that voter.
+  return voter;
 }
 
 /** A typo or a stale script must not be enough to remove most of a cluster: removed nodes cannot rejoin. */
