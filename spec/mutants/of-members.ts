@@ -172,4 +172,20 @@ export const MEMBERS_MUTANTS: readonly Mutant[] = inSimulation('changes', [
     from: '?? [member];',
     to: '?? [{ address, id: id ?? address }];',
   },
+  {
+    name: 'a repair forgets a predecessor that may have pending increments',
+    breaks: 'Repair',
+    file: 'consensus/membership/reconfiguration.ts',
+    from: 'drained: isDrained ? [predecessor] : []',
+    to: 'drained: [predecessor]',
+    simulation: 'repair',
+  },
+  {
+    name: 'a repair also removes the voters that are down',
+    breaks: 'Repair',
+    file: 'consensus/membership/reconfiguration.ts',
+    from: 'membersOf(membership).voters.map((voter) => ({',
+    to: 'membersOf(membership).voters.filter(({ name }) => name === predecessor || core.alive.has(name)).map((voter) => ({',
+    simulation: 'repair',
+  },
 ]);

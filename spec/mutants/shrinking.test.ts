@@ -12,6 +12,7 @@ import { loadSimulation, SIMULATION_NAMES, type SimulationName } from '../simula
 const MUTANTS: Record<Exclude<SimulationName, 'placement'>, string> = {
   basic: 'batch numbers are reused after a restart',
   changes: 'the records of a node that is gone are kept',
+  repair: 'a repair forgets a predecessor that may have pending increments',
   exports: 'batch numbers are reused after a restart',
   handovers: 'batch numbers are reused after a restart',
   plain: 'batch numbers are reused after a restart',

@@ -17,6 +17,7 @@ import type { Cluster } from './cluster.ts';
 import { waitUntil } from './convergence.ts';
 import type { Host, Process } from './host.ts';
 import type { Step } from './steps.ts';
+import { Violation } from './violation.ts';
 import type { World } from './world.ts';
 
 const REQUEST_INTERVAL_MS = 250;
@@ -77,7 +78,12 @@ export class Repairs {
 
   /** Call this when the first node enters an epoch. */
   entered(): void {
+    if (this.#repairs.length === 0) return;
     const { history } = this.#world;
+    const evicted = this.#previous.find(
+      (node) => this.#isIntact(node) && !this.#cluster.voters.includes(node),
+    );
+    if (evicted !== undefined) throw new Violation('evicted', `a repair removed ${evicted}, which is intact`);
     for (const repair of this.#repairs) {
       const { predecessor, kept, isReplaced } = repair;
       if (isReplaced || this.#cluster.voters.includes(predecessor)) continue;
@@ -104,19 +110,24 @@ export class Repairs {
   /** Whether a majority of the voters is intact, and either has the data or can copy it from a majority of the previous ones. */
   #hasMajority(): boolean {
     const { voters } = this.#cluster;
-    const before = this.#world.history.latest?.before ?? [];
     const isMajority = (nodes: readonly NodeId[], counts: (node: NodeId) => boolean) =>
       2 * nodes.filter(counts).length > nodes.length;
-    const isIntact = (node: NodeId) => !this.#cluster.host(node).isWiped;
-    const previous = before.map(({ id, address }) => id ?? this.#firstAt(address));
+    const isIntact = (node: NodeId) => this.#isIntact(node);
     return (
       isMajority(voters, (node) => this.#hasCopied(node)) ||
-      (isMajority(voters, isIntact) && isMajority(previous, isIntact))
+      (isMajority(voters, isIntact) && isMajority(this.#previous, isIntact))
     );
   }
 
-  #firstAt(address: string): NodeId {
-    return this.#world.nodes.find((node) => this.#cluster.host(node).address === address) as NodeId;
+  /** The voters of the previous epoch. Those of the first may have no ID. */
+  get #previous(): NodeId[] {
+    const { nodes, history } = this.#world;
+    const firstAt = (address: string) => nodes.filter((node) => this.#cluster.host(node).address === address);
+    return history.latest?.before.flatMap(({ id, address }) => id ?? firstAt(address)) ?? [];
+  }
+
+  #isIntact(node: NodeId): boolean {
+    return !this.#cluster.host(node).isWiped;
   }
 
   #hasCopied(node: NodeId): boolean {
