@@ -8,6 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import { MalformedError } from '../../../src/base/bytes.ts';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
 import { VERSION_2_1 } from '../../../src/consensus/register/version.ts';
+import { usedBytes } from '../../../src/consensus/store/directory.ts';
 import { CorruptStoreError, DamageError, isDamage } from '../../../src/consensus/store/errors.ts';
 import { LOST_ENTRY } from '../../../src/consensus/store/journal.ts';
 import { unreadable } from '../../../src/consensus/store/lmdb-format.ts';
@@ -15,10 +16,12 @@ import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { Manifest } from '../../../src/consensus/store/manifest.ts';
 import { reinstateStore } from '../../../src/consensus/store/reinstate.ts';
 import { openOrRepair, type RepairOptions } from '../../../src/consensus/store/repair.ts';
+import { MIN_RESERVE_BYTES } from '../../../src/consensus/store/space.ts';
 import type { StoreWrite } from '../../../src/consensus/store/store.ts';
 import { COUNTER_MACHINE as machine } from '../../../src/counter/machine.ts';
 import { quorate } from '../../app/cli/quorate.ts';
 import { damageCounter } from './damaging.ts';
+import { mountDisk, resizeDisk } from './disk.ts';
 import { allPendingOf, chosen, counterWrite, nothing, pending, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
@@ -32,8 +35,11 @@ function withManifest<T>(directory: string, use: (manifest: Manifest) => T): T {
 }
 
 /** The closed store of node 3, with the counter `apples`. */
-async function stored(t: ExecutionContext, { writes = [] as StoreWrite[], isUpgraded = true } = {}) {
-  const data = await temporaryDirectory(t);
+async function stored(
+  t: ExecutionContext,
+  { writes = [] as StoreWrite[], isUpgraded = true, disk = '' } = {},
+) {
+  const data = disk || (await temporaryDirectory(t));
   const directory = join(data, '3');
   const options = { machine, directory, durability: 'disk' } as const;
   const store = await openLmdbStore(options);
@@ -174,6 +180,22 @@ test('a second repair is refused until the first one is cleaned up', async (t) =
   t.is(await digestOf(kept), before);
   await rm(kept, { recursive: true });
   t.is((await start()).predecessor?.id, identity);
+});
+
+test('a repair is refused until the volume can hold a second copy', async (t) => {
+  const disk = await temporaryDirectory(t);
+  if (!(await mountDisk(t, disk, 'size=256m'))) return;
+  const { directory, kept, id, mark, start } = await stored(t, { disk });
+  mark();
+  const needed = 2 * (await usedBytes(directory)) + MIN_RESERVE_BYTES;
+  await resizeDisk(disk, String(needed - 65_536));
+  await t.throwsAsync(start(), {
+    instanceOf: DamageError,
+    message: /cannot repair itself, because a second copy of the data needs \d+ MB, and only \d+ MB are free/,
+  });
+  t.false(existsSync(kept));
+  await resizeDisk(disk, String(needed + 65_536));
+  t.is((await start()).predecessor?.id, id);
 });
 
 test('a store stays where it is if 2.0 could open it, if it was rejected, or if it is behind a link', async (t) => {
