@@ -79,7 +79,8 @@ test.serial('a damaged node replaces itself without harming a customer, and says
   t.regex((await c.request('GET', '/metrics')).body, /^quorate_damaged_data 1$/m);
   const left = await quorate('export', '--data', `${cluster.home(c)}.damaged`);
   t.deepEqual(await countersIn(left.output), [{ name: 'other', value: '1' }]);
-  t.regex(left.output, /"damaged":1/);
+  // The record under the wrong name, and the one that its witness says is missing.
+  t.regex(left.output, /"damaged":2/);
   t.is(left.code, 5);
 
   await damage(t, cluster, c, 'other');
