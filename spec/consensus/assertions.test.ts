@@ -4,6 +4,7 @@ import { assert } from '../../src/base/assert.ts';
 import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
 import { StolenIdentity } from '../../src/consensus/register/delivery.ts';
 import { withId } from '../../src/consensus/register/vote.ts';
+import { SOURCE_LAUNCHER } from '../built.ts';
 import { ProcessCluster, toleratePauses } from '../cluster/processes.ts';
 import { seeds } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
@@ -19,7 +20,12 @@ for (const mutant of ASSERTION_MUTANTS)
 test.serial('a node that fails an assertion exits with 76, and the cluster stays exact', async (t) => {
   toleratePauses();
   const bug = `export QUORATE_MUTANT='the commit point goes back' NODE_OPTIONS=--import=${import.meta.resolve('../mutants/patched.ts')}`;
-  const cluster = await ProcessCluster.spawn(3, ['--minority', 'reject'], false, undefined, [bug, bug, bug]);
+  // A mutant patches the sources, so the bundle wouldn't have it.
+  const cluster = await ProcessCluster.spawn(3, ['--minority', 'reject'], false, SOURCE_LAUNCHER, [
+    bug,
+    bug,
+    bug,
+  ]);
   t.teardown(() => cluster.dispose());
   await cluster.configure();
   const stopped = () => cluster.nodes.find((node) => node.log.includes('"assertion failed"'));
