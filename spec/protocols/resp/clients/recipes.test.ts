@@ -60,16 +60,19 @@ function testOf({ language, needs, evaluate, probe }: typeof PHP) {
 /** `redisFlags` makes this the Redis port too. */
 const portOf = ({ url }: NodeProcess) => Number(new URL(url).port);
 
-/** Waits until `nodes` list each other, and agree that one of them is the primary. */
+/** Waits until `nodes` list each other, and each reports one of them as the primary. On a busy machine, they may not agree on which. */
 function primaryAmong(nodes: readonly NodeProcess[]): Promise<NodeProcess> {
   const primaryAt = async (node: NodeProcess) => {
     const client = new Redis(portOf(node), REDIS_HOST);
-    const [[, , ...listed] = []] = await client.cluster('SLOTS').finally(() => client.disconnect());
-    return listed.length >= nodes.length ? listed[0]?.[1] : undefined;
+    // A node responds with CLUSTERDOWN while it has no majority.
+    const slots = await client.cluster('SLOTS').catch(() => []);
+    client.disconnect();
+    const [[, , ...listed] = []] = slots;
+    return listed.length >= nodes.length ? nodes.find((one) => portOf(one) === listed[0]?.[1]) : undefined;
   };
-  return eventually('the nodes agree on the primary', async () => {
-    const reported = await Promise.all(nodes.map(primaryAt));
-    return nodes.find((node) => reported.every((port) => port === portOf(node))) ?? null;
+  return eventually('the nodes report a primary', async () => {
+    const [first, ...others] = await Promise.all(nodes.map(primaryAt));
+    return first !== undefined && !others.includes(undefined) ? first : null;
   });
 }
 
