@@ -62,6 +62,14 @@ for (const records of ['registers', 'entries', 'allPending', 'due', 'dueEntries'
         t.is(await run({ damage: inTheMiddle, isOpen: writes, writes }), 'found');
       });
 
+test.serial('a checkpoint does not follow an old branch page into the pages of other tables', async (t) => {
+  const damage = (all: readonly Page[]) => {
+    const page = all.find(({ table, kind }) => table === 'entries.witnesses' && kind === 'branch') as Page;
+    return [page, earlierVersion(page, earlier) as Buffer] as const;
+  };
+  t.is(await run({ damage, isOpen: true, writes: true }), 'found');
+});
+
 for (const [table, key] of [
   ['meta', 'commits'],
   ['meta.witnesses', 'generation'],

@@ -123,7 +123,7 @@ export class VerifiedRecords {
       const content = this.#find(key, transaction);
       if (content !== null) return content;
       // Two wrong pages would both lack the key, but they wouldn't agree on the next one.
-      for (const _ of this.after(key, transaction)) break;
+      this.#keyAfter(key, transaction);
       return null;
     } catch (error) {
       const read = () => this.database.get(key, transaction && { transaction });
@@ -133,7 +133,26 @@ export class VerifiedRecords {
     }
   }
 
-  /** Writes to the current transaction. Null deletes the record. It needs no read first, because it can't hide the witness of another key. */
+  /**
+   * Returns a `put` for one transaction, which first reads the place that it writes to. An old branch page points to pages that other
+   * tables have reused since, so a blind write through it could damage a record and its witness together.
+   *
+   * It is cheapest for ascending keys, because one read covers all that fall between the same two records.
+   */
+  verifiedPut(): (key: string, record: Buffer | null) => void {
+    let gap: { readonly start: string; readonly end: string | null } | null = null;
+    const isInGap = (key: string) =>
+      gap !== null &&
+      compareNames(key, gap.start) > 0 &&
+      (gap.end === null || compareNames(key, gap.end) < 0);
+    return (key, record) => {
+      if (!isInGap(key) && this.#guarded(key, () => this.#find(key)) === null)
+        gap = { start: key, end: this.#keyAfter(key) };
+      this.put(key, record);
+    };
+  }
+
+  /** Writes to the current transaction, without a read. Null deletes the record. */
   put(key: string, record: Buffer | null): void {
     try {
       if (record === null) {
@@ -298,6 +317,11 @@ export class VerifiedRecords {
         return this;
       },
     };
+  }
+
+  #keyAfter(key: string, transaction?: Transaction): string | null {
+    for (const next of this.after(key, transaction)) return next.key;
+    return null;
   }
 
   #find(

@@ -67,6 +67,8 @@ export type Reply =
 /** Writes up to `limit` rows to the current transaction, and returns whether none are left. */
 type WriteStep = (limit: number) => boolean;
 
+type Put = ReturnType<VerifiedRecords['verifiedPut']>;
+
 class OpenFile {
   readonly root: RootDatabase<Buffer, Key>;
   readonly #file: string;
@@ -109,10 +111,11 @@ class OpenFile {
     if (kind === 'records') return copyRecords(table, writes.image);
     if (kind === 'index') return copyIndex(table, writes.image, writes.times);
     return () => {
-      if (kind === 'move') move(table, writes.moves);
+      const put = table.verifiedPut();
+      if (kind === 'move') move(put, writes.moves);
       else
         for (const [key, content] of writes.records)
-          table.put(key, encodeRecord(table, key, Buffer.from(content), 0, content.length));
+          put(key, encodeRecord(table, key, Buffer.from(content), 0, content.length));
       return true;
     };
   }
@@ -135,15 +138,12 @@ function onDamage(error: CorruptStoreError): void {
 
 function copyRecords(table: VerifiedRecords, image: MemtableImage): WriteStep {
   const memtable = new Memtable(image);
-  return inSteps(memtable.from(null), [image.runs], (row) => {
+  return inSteps(table, memtable.from(null), [image.runs], (row, put) => {
     const record = memtable.recordOf(row);
     const key = memtable.keyOf(record);
     const start = memtable.startOf(record);
     const end = start + memtable.lengthOf(record);
-    table.put(
-      key,
-      memtable.isTombstone(record) ? null : encodeRecord(table, key, memtable.bytes, start, end),
-    );
+    put(key, memtable.isTombstone(record) ? null : encodeRecord(table, key, memtable.bytes, start, end));
   });
 }
 
@@ -159,15 +159,20 @@ function copyIndex(index: VerifiedRecords, image: MemtableImage, times: Float64A
     insertRow(runs, count, row, compare);
     count += 1;
   }
-  return inSteps(mergeRuns(runs.subarray(0, count), compare), [image.runs, times, runs], (row) => {
-    index.put(dueKeyText(times[row] as number, memtable.keyOf(memtable.recordOf(row))), NO_VALUE);
-  });
+  return inSteps(
+    index,
+    mergeRuns(runs.subarray(0, count), compare),
+    [image.runs, times, runs],
+    (row, put) => {
+      put(dueKeyText(times[row] as number, memtable.keyOf(memtable.recordOf(row))), NO_VALUE);
+    },
+  );
 }
 
-function move(index: VerifiedRecords, moves: readonly Move[]): void {
+function move(put: Put, moves: readonly Move[]): void {
   for (const [key, from, to] of moves) {
-    index.put(dueKeyText(from, key), null);
-    if (to !== null) index.put(dueKeyText(to, key), NO_VALUE);
+    put(dueKeyText(from, key), null);
+    if (to !== null) put(dueKeyText(to, key), NO_VALUE);
   }
 }
 
@@ -176,14 +181,16 @@ function move(index: VerifiedRecords, moves: readonly Move[]): void {
  * a small container takes from the page cache.
  */
 function inSteps(
+  table: VerifiedRecords,
   rows: Iterator<number, void>,
   arrays: readonly ArrayBufferView[],
-  write: (row: number) => void,
+  write: (row: number, put: Put) => void,
 ): WriteStep {
   let next = rows.next();
   return (limit) => {
+    const put = table.verifiedPut();
     for (let count = 0; next.done !== true && count < limit; count += 1) {
-      write(next.value);
+      write(next.value, put);
       next = rows.next();
     }
     if (next.done !== true) return false;
