@@ -38,4 +38,4 @@ export function pack(source: string, target: string, exclude: readonly string[] 
 }
 
 // `npm run pack:client` packs into the directory in which npm was started.
-if (import.meta.main) console.log(pack(join(root, 'client'), process.env.INIT_CWD ?? process.cwd()));
+if (import.meta.main) console.log(pack(join(root, 'clients/js'), process.env.INIT_CWD ?? process.cwd()));

@@ -12,7 +12,7 @@ import { PACKAGE_VERSION, pack } from './pack.ts';
 import { componentsIn, npmRuntime, SBOM_FILE, sbomOf } from './sbom.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const client = join(root, 'client');
+const client = join(root, 'clients/js');
 const target = join(root, 'dist/release');
 const folder = `quorate-${PACKAGE_VERSION}-linux-x64`;
 
@@ -52,7 +52,7 @@ async function files(): Promise<Entry[]> {
 // npm packs files with their current modes.
 process.umask(0o022);
 // Keep files from earlier builds out of the release.
-for (const directory of ['dist', 'client/dist'])
+for (const directory of ['dist', 'clients/js/dist'])
   await rm(join(root, directory), { recursive: true, force: true });
 await mkdir(target, { recursive: true });
 npm(root, 'run', 'build');

@@ -16,7 +16,7 @@ const PARTS = [
   ...['consensus/store', 'consensus/codec', 'consensus/cluster', 'consensus/register', 'consensus/paxos'],
   ...['base/security', 'base/overload', 'base/net', 'base/runtime', 'base/observe'],
   ...['base/assert', 'base/bytes', 'base/error-codes', 'base/limits'],
-  'client',
+  'clients',
 ];
 
 const PROTOCOLS = ['protocols/grpc', 'protocols/http', 'protocols/resp'];
@@ -72,7 +72,7 @@ const sourcesIn = (folder: string): readonly Source[] =>
     });
 
 const sources = sourcesIn('.');
-const layered = [...sources, ...sourcesIn('../dashboard'), ...sourcesIn('../client/src')];
+const layered = [...sources, ...sourcesIn('../dashboard'), ...sourcesIn('../clients/js/src')];
 
 /** `consensus/paxos/ballot.ts` is in the part `consensus/paxos`, and `../dashboard/main.ts` in `dashboard`. */
 function partOf(path: string): string {

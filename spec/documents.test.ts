@@ -18,7 +18,7 @@ const documents = [
   'CONTRIBUTING.md',
   'SECURITY.md',
   'CHANGELOG.md',
-  'client/README.md',
+  'clients/js/README.md',
   'examples/README.md',
   'src/consensus/README.md',
   ...files('docs', '.md'),
@@ -49,7 +49,7 @@ test('every relative link in the docs resolves', (t) => {
 
 test('every page and section that the source, an alert or an example names exists', (t) => {
   const sources = [
-    ...['src', 'dashboard', 'client/src'].flatMap((directory) => files(directory, '.ts')),
+    ...['src', 'dashboard', 'clients/js/src'].flatMap((directory) => files(directory, '.ts')),
     ...['deploy', 'examples'].flatMap((directory) => files(directory, '.yaml')),
   ];
   for (const source of sources) {

@@ -71,7 +71,7 @@ const recipes = read('docs/recipes.md')
 
 test.serial('no example is in a kind of code block that these tests would miss', (t) => {
   const tags = (path: string) => [...new Set(read(path).match(/^```\w+/gm))];
-  t.deepEqual(['docs/recipes.md', 'docs/tutorial.md', 'docs/billing.md', 'client/README.md'].map(tags), [
+  t.deepEqual(['docs/recipes.md', 'docs/tutorial.md', 'docs/billing.md', 'clients/js/README.md'].map(tags), [
     ['```console'],
     ['```yaml', '```console'],
     // spec/billing/stripe.test.ts runs the first two.
@@ -107,7 +107,7 @@ shellTest('the app in the README enforces a plan, spends credits and is upgraded
   const readme = withPorts(ENFORCING, Array(3).fill(port)).replace(/\b3000\b/g, `${appPort}`);
 
   // spec/client/package.test.ts installs the client.
-  const app = fileIn(readme, 'app.mjs').replace("'quorate-client'", "'./client/src/quorate.ts'");
+  const app = fileIn(readme, 'app.mjs').replace("'quorate-client'", "'./clients/js/src/quorate.ts'");
   start(t, process.execPath, ['--input-type=module', '--eval', app], root);
   const call = (customer: string) =>
     fetch(`http://127.0.0.1:${appPort}`, { headers: { 'X-Customer': customer } }).then(
@@ -166,13 +166,13 @@ test.serial('the policy files in docs/policies.md are valid', (t) => {
   for (const block of blocksOf(read('docs/policies.md'), 'yaml')) t.notThrows(() => parsePolicies(block));
 });
 
-test.serial('each program in client/README.md prints what its comments say', async (t) => {
-  const blocks = blocksOf(withPorts(read('client/README.md'), Array(3).fill(clusterPort)), 'js');
+test.serial('each program in clients/js/README.md prints what its comments say', async (t) => {
+  const blocks = blocksOf(withPorts(read('clients/js/README.md'), Array(3).fill(clusterPort)), 'js');
   // spec/client/package.test.ts runs the program that needs TLS, and the shell commands.
   for (const block of blocks.filter((one) => !one.includes('https://'))) {
     const program = block.replace(
       /'quorate-client(?:\/([\w-]+))?'/g,
-      (_, entry = 'quorate') => `'./client/src/${entry}.ts'`,
+      (_, entry = 'quorate') => `'./clients/js/src/${entry}.ts'`,
     );
     const expected = [...block.matchAll(/console\.log\(.*; \/\/ (.*\n)/g)].map(([, line]) => line).join('');
     const { output, exitCode } = start(t, process.execPath, ['--input-type=module', '--eval', program], root);

@@ -51,7 +51,7 @@ jobs:
       - name: Check the tag
         if: github.event_name == 'push'
         run: |
-          for file in package.json package-lock.json client/package.json; do
+          for file in package.json package-lock.json clients/js/package.json; do
             version=$(jq --raw-output .version "$file")
             [[ v$version == "$GITHUB_REF_NAME" ]] || { echo "::error::$file has version $version, but the tag is $GITHUB_REF_NAME"; exit 1; }
           done

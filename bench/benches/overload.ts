@@ -1,6 +1,6 @@
 /** A cluster beyond its capacity: what becomes of requests, and of new connections. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Quorate } from '../../client/src/quorate.ts';
+import type { Quorate } from '../../clients/js/src/quorate.ts';
 import { LoadClient, type LoadResponse } from '../../src/app/cli/load-client.ts';
 import { closedLoop, meanwhile } from '../load/closed-loop.ts';
 import { type Code, otherCode, THIS_CODE } from '../load/code.ts';

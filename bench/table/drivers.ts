@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import type { Quorate } from '../../client/src/quorate.ts';
+import type { Quorate } from '../../clients/js/src/quorate.ts';
 import { framed, hit } from '../../spec/protocols/grpc/client.ts';
 import type { LoadClient, LoadResponse } from '../../src/app/cli/load-client.ts';
 import { SHOULD_RATE_LIMIT } from '../../src/protocols/grpc/methods.ts';

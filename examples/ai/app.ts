@@ -1,5 +1,5 @@
 // In your own project, import from 'quorate-client'.
-import { Quorate } from '../../client/src/quorate.ts';
+import { Quorate } from '../../clients/js/src/quorate.ts';
 
 type Generate = (signal: AbortSignal) => Promise<{ text: string; tokens: number }>;
 

@@ -2,7 +2,7 @@
 import type { AddressInfo } from 'node:net';
 import express from 'express';
 // In your own project, import from 'quorate-client'.
-import { Quorate } from '../../client/src/quorate.ts';
+import { Quorate } from '../../clients/js/src/quorate.ts';
 
 const {
   QUORATE_NODES = 'http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779',

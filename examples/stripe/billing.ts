@@ -1,6 +1,6 @@
 import type Stripe from 'stripe';
 // In your own project, import from 'quorate-client'.
-import { NotCounted, type Quorate, type Subscription } from '../../client/src/quorate.ts';
+import { NotCounted, type Quorate, type Subscription } from '../../clients/js/src/quorate.ts';
 
 const CENTS_PER_CALL = 2n;
 /** From worst to best. A customer who has several plans gets the best one. */

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { OutOfBounds, Quorate } from '../../client/src/quorate.ts';
+import { OutOfBounds, Quorate } from '../../clients/js/src/quorate.ts';
 import { eventually, NodeProcess, ProcessCluster, toleratePauses } from '../cluster/processes.ts';
 import { blocksOf } from '../markdown.ts';
 import { EXAMPLES } from './job.ts';

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import type Stripe from 'stripe';
-import { Quorate } from '../../client/src/quorate.ts';
+import { Quorate } from '../../clients/js/src/quorate.ts';
 import { billing } from '../../examples/stripe/billing.ts';
 import { eventually } from '../cluster/processes.ts';
 import { SeededRandom } from '../history/random.ts';

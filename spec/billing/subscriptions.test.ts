@@ -1,7 +1,7 @@
 /** Ordinary lives of subscribers on three real nodes. Version 1.2 or 2.0 billed each of them wrongly. */
 import { setTimeout as stall } from 'node:timers/promises';
 import test from 'ava';
-import { NotCounted, Quorate } from '../../client/src/quorate.ts';
+import { NotCounted, Quorate } from '../../clients/js/src/quorate.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { eventually, type NodeProcess } from '../cluster/processes.ts';
 import { CalendarCluster } from './calendar-cluster.ts';

@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { Quorate } from '../../client/src/quorate.ts';
+import { Quorate } from '../../clients/js/src/quorate.ts';
 import { usage } from '../../src/app/cli/usage.ts';
 import { parsePolicies } from '../../src/counter/policy/file.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';

@@ -6,9 +6,9 @@ import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import fc from 'fast-check';
 import { type RateLimiterAbstract, RateLimiterMemory, RateLimiterRes } from 'rate-limiter-flexible';
-import { QuorateStore } from '../../client/src/express-rate-limit.ts';
-import { Quorate, Unknown } from '../../client/src/quorate.ts';
-import { RateLimiterQuorate } from '../../client/src/rate-limiter-flexible.ts';
+import { QuorateStore } from '../../clients/js/src/express-rate-limit.ts';
+import { Quorate, Unknown } from '../../clients/js/src/quorate.ts';
+import { RateLimiterQuorate } from '../../clients/js/src/rate-limiter-flexible.ts';
 import { FakeCluster, type Fault } from './fake-cluster.ts';
 
 const clientOf = (nodes: readonly string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 5_000 });

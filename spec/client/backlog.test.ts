@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Backlog } from '../../client/src/backlog.ts';
+import { Backlog } from '../../clients/js/src/backlog.ts';
 
 type Entry = { name: string; since: number };
 

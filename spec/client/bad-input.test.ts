@@ -1,5 +1,5 @@
 import test from 'ava';
-import { NotCounted, Quorate, QuorateError, type QuorateOptions } from '../../client/src/quorate.ts';
+import { NotCounted, Quorate, QuorateError, type QuorateOptions } from '../../clients/js/src/quorate.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 const nodes = ['http://127.0.0.1:1'];

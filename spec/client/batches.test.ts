@@ -1,6 +1,6 @@
 import test from 'ava';
-import { MAX_ATTEMPTS_IN_FLIGHT, MAX_BATCH } from '../../client/src/limits.ts';
-import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
+import { MAX_ATTEMPTS_IN_FLIGHT, MAX_BATCH } from '../../clients/js/src/limits.ts';
+import { Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
 import { Authenticator } from '../../src/service/auth/authenticator.ts';
 import { tokensOf } from '../service/auth/access.ts';
 import { FakeCluster } from './fake-cluster.ts';

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
-import { OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
+import { OutOfBounds, Quorate, Unknown } from '../../clients/js/src/quorate.ts';
 import { eventually, ProcessCluster } from '../cluster/processes.ts';
 
 const CALLERS = 40;

@@ -1,5 +1,5 @@
 /** `npm run types` is the test: these functions are never called. */
-import type { AddOptions, Bounds, Duration, Hold, Quorate } from '../../client/src/quorate.ts';
+import type { AddOptions, Bounds, Duration, Hold, Quorate } from '../../clients/js/src/quorate.ts';
 
 export function rejectsMistypedLiterals(quorate: Quorate, hold: Hold, text: string): void {
   // @ts-expect-error

@@ -7,7 +7,7 @@ import {
   OutOfBounds,
   Quorate,
   Unknown,
-} from '../../client/src/quorate.ts';
+} from '../../clients/js/src/quorate.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 async function start(t: ExecutionContext) {

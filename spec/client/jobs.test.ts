@@ -6,7 +6,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { HoldEnded, OutOfBounds, Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
+import { HoldEnded, OutOfBounds, Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
 import { ProcessCluster } from '../cluster/processes.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
 import { uuidAt } from '../counter/uuids.ts';
@@ -72,7 +72,7 @@ test.serial(
 
 test.serial('a script does not exit before its commit is delivered', async (t) => {
   const program = `
-    const { Quorate } = await import(${JSON.stringify(import.meta.resolve('../../client/src/quorate.ts'))});
+    const { Quorate } = await import(${JSON.stringify(import.meta.resolve('../../clients/js/src/quorate.ts'))});
     let failures = 0;
     const flaky = (url, init) => (failures > 0 && (failures -= 1) > 0 ? Promise.reject(new Error('reset')) : fetch(url, init));
     const quorate = new Quorate({ nodes: ${JSON.stringify(nodes)}, timeout: 2_000, fetch: flaky });

@@ -1,7 +1,7 @@
 import { mock } from 'node:test';
 import test from 'ava';
-import { Keys } from '../../client/src/keys.ts';
-import { Mismatch, NotCounted, OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
+import { Keys } from '../../clients/js/src/keys.ts';
+import { Mismatch, NotCounted, OutOfBounds, Quorate, Unknown } from '../../clients/js/src/quorate.ts';
 import { ask } from '../protocols/http/harness.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { failed, respondingWith } from './scripted.ts';

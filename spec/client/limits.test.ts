@@ -1,6 +1,6 @@
 /** The client is a separate package, so it repeats the limits of a node that it depends on. */
 import test from 'ava';
-import * as client from '../../client/src/limits.ts';
+import * as client from '../../clients/js/src/limits.ts';
 import * as node from '../../src/base/limits.ts';
 import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/protocols/http/routes/watch.ts';
 import { SCAN_TICKS } from '../../src/service/api/entry-lists.ts';

@@ -13,14 +13,14 @@ import express from 'express';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
 import Koa from 'koa';
-import { ABANDONED_MS, MAX_CALLS } from '../../client/src/limits.ts';
+import { ABANDONED_MS, MAX_CALLS } from '../../clients/js/src/limits.ts';
 import {
   type MiddlewareOptions,
   type Notice,
   Quorate,
   type QuorateOptions,
   type Rejection,
-} from '../../client/src/quorate.ts';
+} from '../../clients/js/src/quorate.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
 import { overloaded } from './scripted.ts';

@@ -1,6 +1,6 @@
 /** Which error each sequence of responses becomes. A definite error must be true for every attempt. */
 import test from 'ava';
-import { RateLimiterQuorate } from '../../client/src/rate-limiter-flexible.ts';
+import { RateLimiterQuorate } from '../../clients/js/src/rate-limiter-flexible.ts';
 import { counted, failed, problem, type Responder, respondingWith } from './scripted.ts';
 
 const lost = failed('ECONNRESET');

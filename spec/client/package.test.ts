@@ -25,7 +25,7 @@ const error: unknown = await quorate.add('seats', 1, { max: 2 }).catch((reason: 
 document.title = String(added.value) + String(error instanceof OutOfBounds);
 `;
 
-const readme = await readFile(join(root, 'client/README.md'), 'utf8');
+const readme = await readFile(join(root, 'clients/js/README.md'), 'utf8');
 const [install = '', runWithCa = ''] = blocksOf(readme, 'sh');
 
 const parent = await mkdtemp(join(tmpdir(), 'quorate-client-'));
@@ -43,10 +43,10 @@ function shell(command: string) {
 test.before(async () => {
   const clone = join(parent, 'quorate');
   for (const path of [
-    'client/src',
-    'client/build.mjs',
-    'client/package.json',
-    'client/tsconfig.json',
+    'clients/js/src',
+    'clients/js/build.mjs',
+    'clients/js/package.json',
+    'clients/js/tsconfig.json',
     'native/env.sh',
     'package.json',
     'scripts/pack.ts',
@@ -140,7 +140,7 @@ test('classes and types are interchangeable between two packages, and between ES
 });
 
 test('the client has no dependencies, and each adapter imports only its own library', async (t) => {
-  const source = join(root, 'client/src');
+  const source = join(root, 'clients/js/src');
   for (const file of await readdir(source)) {
     const text = await readFile(join(source, file), 'utf8');
     const foreign = [...text.matchAll(/from '([^.][^']*)'/g)].map(([, name]) => name);

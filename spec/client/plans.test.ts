@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { NoPlan, NotCounted, OutOfBounds, Quorate } from '../../client/src/quorate.ts';
+import { NoPlan, NotCounted, OutOfBounds, Quorate } from '../../clients/js/src/quorate.ts';
 import { quorate as cli } from '../app/cli/quorate.ts';
 import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 

@@ -1,6 +1,6 @@
 /** The cases of policies and reports that need an exact sequence of responses. */
 import test from 'ava';
-import { NotCounted, Unknown } from '../../client/src/quorate.ts';
+import { NotCounted, Unknown } from '../../clients/js/src/quorate.ts';
 import { counted, failed, problem, type Responder, respondingWith, scripted } from './scripted.ts';
 
 test('adds are combined only while their counter is known to have no policy', async (t) => {

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { Quorate, QuorateError } from '../../client/src/quorate.ts';
+import { Quorate, QuorateError } from '../../clients/js/src/quorate.ts';
 import { slowTest } from '../extent.ts';
 import { FakeCluster } from './fake-cluster.ts';
 

@@ -5,8 +5,8 @@ import test from 'ava';
 
 // The client reads this when it loads.
 Object.defineProperty(globalThis, 'navigator', { value: { userAgent: 'Mozilla/5.0' } });
-const { instantOf } = await import('../../client/src/arguments.ts');
-const { isBeforeSending } = await import('../../client/src/runtime.ts');
+const { instantOf } = await import('../../clients/js/src/arguments.ts');
+const { isBeforeSending } = await import('../../clients/js/src/runtime.ts');
 const { counted, scripted } = await import('./scripted.ts');
 
 test('in a browser, which resends requests by itself, every write has a key', async (t) => {
@@ -30,7 +30,7 @@ test("a counter's name in an error message can't make a request look unsent", (t
 // In Next.js 16.5.3, that runtime has no `navigator`, and the functions of its `process` throw.
 test("a client can be created in Next.js's edge runtime", async (t) => {
   const program = `
-    const url = ${JSON.stringify(import.meta.resolve('../../client/src/quorate.ts'))};
+    const url = ${JSON.stringify(import.meta.resolve('../../clients/js/src/quorate.ts'))};
     delete globalThis.navigator;
     globalThis.EdgeRuntime = 'edge-runtime';
     process.getBuiltinModule = () => process.exit(3);

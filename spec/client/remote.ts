@@ -1,7 +1,7 @@
 /** Runs on Node.js, Deno or Bun. Makes the call in each line of its input with a new client, and prints the outcome. */
 import { stdin } from 'node:process';
 import { createInterface } from 'node:readline';
-import { Quorate } from '../../client/src/quorate.ts';
+import { Quorate } from '../../clients/js/src/quorate.ts';
 
 for await (const line of createInterface({ input: stdin })) {
   const [options, method, ...args] = JSON.parse(line);

@@ -7,7 +7,7 @@ import {
   Quorate,
   QuorateError,
   Unknown,
-} from '../../client/src/quorate.ts';
+} from '../../clients/js/src/quorate.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { scripted } from './scripted.ts';
 

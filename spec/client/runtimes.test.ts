@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import test, { type ExecutionContext } from 'ava';
-import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
+import { Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
 import { type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 
 const RUNTIMES = { node: [], deno: ['run', '--no-config', '--allow-net'], bun: [] };

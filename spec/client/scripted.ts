@@ -1,6 +1,6 @@
 /** A client whose responses come from a script instead of the network. */
-import { ATTEMPT_TIMEOUT_MS } from '../../client/src/limits.ts';
-import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
+import { ATTEMPT_TIMEOUT_MS } from '../../clients/js/src/limits.ts';
+import { Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
 
 export interface Sent {
   readonly url: string;

@@ -1,6 +1,6 @@
 /** Runs on Bun and Deno. Serves a text behind both middlewares of the Fetch API, and prints what a client gets. */
 import { Hono } from 'hono';
-import { Quorate } from '../../client/src/quorate.ts';
+import { Quorate } from '../../clients/js/src/quorate.ts';
 
 const { Bun, Deno } = globalThis as {
   Bun?: { serve(options: object): { port: number } };

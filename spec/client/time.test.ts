@@ -3,8 +3,8 @@ import assert from 'node:assert';
 import { once } from 'node:events';
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
-import { AdaptiveTimeout } from '../../client/src/adaptive-timeout.ts';
-import type { Item } from '../../client/src/exchange.ts';
+import { AdaptiveTimeout } from '../../clients/js/src/adaptive-timeout.ts';
+import type { Item } from '../../clients/js/src/exchange.ts';
 import {
   BACKLOG_MARGIN_MS,
   BUSY_ATTEMPTS,
@@ -25,8 +25,8 @@ import {
   SMALL_BATCH,
   TIMEOUT_MS,
   WATCH_IDLE_TIMEOUT_MS,
-} from '../../client/src/limits.ts';
-import { sleep } from '../../client/src/nodes.ts';
+} from '../../clients/js/src/limits.ts';
+import { sleep } from '../../clients/js/src/nodes.ts';
 import {
   HoldEnded,
   type HoldRef,
@@ -34,10 +34,10 @@ import {
   Quorate,
   type QuorateOptions,
   Unknown,
-} from '../../client/src/quorate.ts';
-import type { Reply } from '../../client/src/reply.ts';
-import { Settlements } from '../../client/src/settlements.ts';
-import { Write } from '../../client/src/write.ts';
+} from '../../clients/js/src/quorate.ts';
+import type { Reply } from '../../clients/js/src/reply.ts';
+import { Settlements } from '../../clients/js/src/settlements.ts';
+import { Write } from '../../clients/js/src/write.ts';
 import { slowTest } from '../extent.ts';
 import {
   counted,

@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
-import { Node } from '../../client/src/node.ts';
-import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
+import { Node } from '../../clients/js/src/node.ts';
+import { NotCounted, Quorate, QuorateError, Unknown } from '../../clients/js/src/quorate.ts';
 import { Authenticator } from '../../src/service/auth/authenticator.ts';
 import { listOf, tokensOf } from '../service/auth/access.ts';
 import { FakeCluster } from './fake-cluster.ts';

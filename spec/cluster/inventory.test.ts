@@ -1,6 +1,6 @@
 /** Available stock and lists of holds, through the client and the CLI. */
 import test from 'ava';
-import { Quorate } from '../../client/src/quorate.ts';
+import { Quorate } from '../../clients/js/src/quorate.ts';
 import { quorate as cli } from '../app/cli/quorate.ts';
 import { slowTest } from '../extent.ts';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Mismatch, NotCounted, OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
+import { Mismatch, NotCounted, OutOfBounds, Quorate, Unknown } from '../../clients/js/src/quorate.ts';
 import { ProcessCluster } from './processes.ts';
 
 const cluster = await ProcessCluster.start(3);

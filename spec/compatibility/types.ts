@@ -30,14 +30,14 @@ function inDirectory<T>(work: (directory: string) => T): T {
   }
 }
 
-/** The fixtures of 2.0 name the modules of `quorate/server` by the paths that they had then. */
+/** The fixtures of 2.0 name the modules by the paths that they had then. */
 function pathOf(module: string): string {
-  return module.replace(/^src\/server\//, 'src/app/server/');
+  return module.replace(/^src\/server\//, 'src/app/server/').replace(/^client\//, 'clients/js/');
 }
 
 /** Compiles the declarations of the checkout at `root`. */
 export function declarationsOf(root: string): Declarations {
-  const { exports } = JSON.parse(readFileSync(join(root, 'client/package.json'), 'utf8'));
+  const { exports } = JSON.parse(readFileSync(join(root, 'clients/js/package.json'), 'utf8'));
   const client = Object.values<{ default?: string }>(exports).flatMap((entry) => entry.default ?? []);
   const entries = [
     ...client.map((file) => file.replace(/^.\/dist(.*)\.js$/, 'client/src$1')),
@@ -57,13 +57,13 @@ export function declarationsOf(root: string): Declarations {
         cwd: root,
         encoding: 'utf8',
       });
-    compile(...entries.slice(0, -1).map((entry) => `${entry}.ts`));
+    compile(...entries.slice(0, -1).map((entry) => `${pathOf(entry)}.ts`));
     // As in tsconfig.server.json, which doesn't load the whole server either.
     compile('--noResolve', 'src/app/server/index.ts', 'src/app/server/types.ts');
     const modules: Record<string, string> = {};
     const reached = new Set(entries);
     for (const name of reached) {
-      // The packages have no such markers either. See client/build.mjs.
+      // The packages have no such markers either. See clients/js/build.mjs.
       const text = readFileSync(join(directory, `${pathOf(name)}.d.ts`), 'utf8').replaceAll(
         /^ *#private;\n/gm,
         '',

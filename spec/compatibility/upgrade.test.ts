@@ -4,7 +4,7 @@ import { copyFile, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { Quorate } from '../../client/src/quorate.ts';
+import { Quorate } from '../../clients/js/src/quorate.ts';
 import { NodeProcess, ProcessCluster, toleratePauses } from '../cluster/processes.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
 import { blocksOf } from '../markdown.ts';

@@ -9,7 +9,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { Quorate } from '../../../client/src/quorate.ts';
+import { Quorate } from '../../../clients/js/src/quorate.ts';
 import type { TopReport } from '../../../src/protocols/http/routes/activity.ts';
 import { connectRaw } from '../../base/net/raw-client.ts';
 import { LAUNCHER } from '../../built.ts';

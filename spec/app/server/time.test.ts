@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { Quorate } from '../../../client/src/quorate.ts';
+import { Quorate } from '../../../clients/js/src/quorate.ts';
 import { startNode } from '../../../src/app/server/index.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 

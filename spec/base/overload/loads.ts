@@ -108,7 +108,7 @@ interface ClientCall {
   failure: 503 | 520;
 }
 
-/** A sketch of client/src: its concurrency limit, its retry budget, and the margin that keeps late calls from being sent. */
+/** A sketch of clients/js/src: its concurrency limit, its retry budget, and the margin that keeps late calls from being sent. */
 class Client {
   readonly #world: World;
   readonly #fresh: ClientCall[] = [];

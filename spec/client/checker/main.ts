@@ -13,7 +13,7 @@ const { rounds, seed, client, outage } = new Command('client-checker')
   .option('--rounds <count>', 'number of rounds, of a few seconds each', integer(1, 10_000), 100)
   .option('--seed <number>', 'seed of the first round', integer(0, 2_000_000), randomInt(1_000_000))
   .option('--outage <seconds>', 'time to add to each fault of the nodes', integer(0, 500), 0)
-  .option('--client <file>', "another version's client/src/quorate.ts to check")
+  .option('--client <file>', "another version's clients/js/src/quorate.ts to check")
   .parse()
   .opts<{ rounds: number; seed: number; outage: number; client?: string }>();
 

@@ -3,8 +3,8 @@
  * octal digits of a counter's final value and holds show what every call did.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { ATTEMPT_TIMEOUT_MS } from '../../../client/src/limits.ts';
-import { Quorate } from '../../../client/src/quorate.ts';
+import { ATTEMPT_TIMEOUT_MS } from '../../../clients/js/src/limits.ts';
+import { Quorate } from '../../../clients/js/src/quorate.ts';
 import type { ProcessCluster } from '../../cluster/processes.ts';
 import { SeededRandom } from '../../history/random.ts';
 import { CALLS, type Claim, MAX, NOTHING } from './calls.ts';

@@ -1,6 +1,6 @@
 /** What the clients of a node see when it loses its majority. */
 import test from 'ava';
-import { Quorate } from '../../../client/src/quorate.ts';
+import { Quorate } from '../../../clients/js/src/quorate.ts';
 import { cut, heal, machines } from './machines.ts';
 
 const EVENTS = { headers: { accept: 'text/event-stream' } };

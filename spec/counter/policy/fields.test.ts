@@ -1,6 +1,6 @@
 import test from 'ava';
-import { BOUNDS } from '../../../client/src/arguments.ts';
-import { subscriptionBody } from '../../../client/src/plans.ts';
+import { BOUNDS } from '../../../clients/js/src/arguments.ts';
+import { subscriptionBody } from '../../../clients/js/src/plans.ts';
 import { QUERY_FIELDS, SUBSCRIPTION_FIELDS } from '../../../src/counter/policy/fields.ts';
 
 // The CLI derives its options from the fields, and sends them through the client, which has its own lists.

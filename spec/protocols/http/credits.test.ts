@@ -1,6 +1,6 @@
 /** Credits, activity, blocks and erases through HTTP, Redis and the client. spec/counter/accounts.test.ts has the rules themselves. */
 import test, { type ExecutionContext } from 'ava';
-import { Blocked, Mismatch, NotCounted, Quorate, Unknown } from '../../../client/src/quorate.ts';
+import { Blocked, Mismatch, NotCounted, Quorate, Unknown } from '../../../clients/js/src/quorate.ts';
 import { verdictOf } from '../../../dashboard/plan.ts';
 import { MAX_GRANTS } from '../../../src/base/limits.ts';
 import type { Log } from '../../../src/base/observe/log.ts';

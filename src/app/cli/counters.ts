@@ -1,6 +1,6 @@
 /** `quorate add`, `set`, `get`, `reset`, `quota`, `ls` and `watch`. */
 
-import { BOUNDS } from '../../../client/src/arguments.ts';
+import { BOUNDS } from '../../../clients/js/src/arguments.ts';
 import {
   type Bounds,
   HoldEnded,
@@ -11,7 +11,7 @@ import {
   Quorate,
   QuorateError,
   Unknown,
-} from '../../../client/src/quorate.ts';
+} from '../../../clients/js/src/quorate.ts';
 import { escapeName } from '../../../dashboard/format.ts';
 import type { ErrorCode } from '../../base/error-codes.ts';
 import { explain } from '../../base/observe/explain.ts';

@@ -1,6 +1,6 @@
 /** `quorate cluster --demo`: sample customers and their traffic. It uses only the public API, as an application would. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Hold, Quorate, type Subscription } from '../../../client/src/quorate.ts';
+import { type Hold, Quorate, type Subscription } from '../../../clients/js/src/quorate.ts';
 import type { CounterRecord } from '../../service/backup/records.ts';
 import { fetchNode, requestOk } from './request.ts';
 

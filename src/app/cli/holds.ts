@@ -1,5 +1,5 @@
 /** `quorate hold place`, `commit`, `void`, `extend`, `resize`, `show` and `ls`. */
-import { type Hold, type Quorate, QuorateError } from '../../../client/src/quorate.ts';
+import { type Hold, type Quorate, QuorateError } from '../../../clients/js/src/quorate.ts';
 import { escapeName } from '../../../dashboard/format.ts';
 import { quote } from '../../base/observe/quote.ts';
 import {

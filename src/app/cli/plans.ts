@@ -7,8 +7,8 @@ import {
   type Quota,
   type Subscription,
   type Usage,
-} from '../../../client/src/quorate.ts';
-import { PLAN_UNKNOWN } from '../../../client/src/reply.ts';
+} from '../../../clients/js/src/quorate.ts';
+import { PLAN_UNKNOWN } from '../../../clients/js/src/reply.ts';
 import { OVERRIDE_HEADINGS, overrideRow } from '../../../dashboard/account.ts';
 import {
   factsOf,

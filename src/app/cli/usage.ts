@@ -1,8 +1,8 @@
 /** `quorate usage`: shows one counter's periods, or writes a report for a prefix. */
 
 import { createHash } from 'node:crypto';
-import { pathOf } from '../../../client/src/arguments.ts';
-import { parseObject } from '../../../client/src/reply.ts';
+import { pathOf } from '../../../clients/js/src/arguments.ts';
+import { parseObject } from '../../../clients/js/src/reply.ts';
 import { MAX_BACKUP_LINE_BYTES } from '../../base/limits.ts';
 import { download, writeOutput } from './export.ts';
 import { failOver } from './failover.ts';

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const project = fileURLToPath(new URL('.', import.meta.url));
-const tsc = join(project, '../node_modules/typescript/bin/tsc');
+const tsc = join(project, '../../node_modules/typescript/bin/tsc');
 
 function compile(directory, ...options) {
   execFileSync(process.execPath, [tsc, '--project', project, '--outDir', directory, ...options], {
