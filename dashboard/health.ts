@@ -1,7 +1,7 @@
 /** Diagnoses the cluster: what is wrong, how serious it is, and what to do. It doesn't use the DOM. */
 import type { Status } from '../src/protocols/http/routes/status.ts';
 import type { FailureCause } from '../src/service/statistics/failures.ts';
-import { bytes, count, plural, time } from './format.ts';
+import { ago, bytes, count, plural, time } from './format.ts';
 import type { LinkView, NodeView, View } from './model.ts';
 
 /** `critical` means that the serving node can't commit writes, or a whole kind of them, such as those with limits. */
@@ -21,6 +21,8 @@ export const THRESHOLDS = {
   QuorateClockOffset: 0.5,
   QuorateKeysNearLimit: 0.45,
   QuorateCommitLag: 60,
+  QuorateBackupsStale: 600,
+  QuorateNodeBackupStale: 3_600,
 } as const;
 
 /** The fraction of `--max-keys` from which a node rejects the new keys of tokens without `assign`, as in src/service/auth/access.ts. */
@@ -69,6 +71,7 @@ export function diagnose(view: View): readonly [Finding, ...Finding[]] {
     ...failingLookups(view),
     ...nodes.flatMap(nodeFindings),
     differentPolicies(view),
+    backupTrouble(view),
     ...repairs(view),
     ...awaited(view),
   ].filter((finding) => finding !== null);
@@ -404,6 +407,46 @@ function differentPolicies({ nodes }: View): Finding | null {
     'The nodes have different policies',
     "A request's limits depend on the node that receives it.",
     `Give every node the same file, and check their logs for “policies not read”. The digests are ${groups.join('; ')}.`,
+  );
+}
+
+/** The nodes that responded and have `--backup`. Those of version 2.0 omit the field. */
+function backupsIn({ nodes }: View) {
+  return nodes.flatMap((node) => (node.status?.backup ? { node, ...node.status.backup } : []));
+}
+
+const elapsed = (seconds: number) => ago(Date.now() - 1_000 * seconds);
+
+/** What follows "Backups:". Having none is a choice, so it is only mentioned here, and is not a finding. */
+export function backupSummary(view: View): string {
+  const backups = backupsIn(view);
+  if (backups.length === 0)
+    return view.nodes.every(({ status }) => status !== null)
+      ? 'off. To turn them on, see docs/backup.md.'
+      : 'off on the nodes that responded.';
+  const ages = backups.filter(({ time }) => time !== null).map(({ age }) => age);
+  return ages.length === 0 ? 'none is stored yet.' : `the latest is ${elapsed(Math.min(...ages))} old.`;
+}
+
+function backupTrouble(view: View): Finding | null {
+  const backups = backupsIn(view);
+  const newest = Math.min(...backups.map(({ age }) => age));
+  const isStale = newest > THRESHOLDS.QuorateBackupsStale;
+  const affected = backups.filter(
+    ({ age, error }) => isStale || error !== null || age > THRESHOLDS.QuorateNodeBackupStale,
+  );
+  if (affected.length === 0) return null;
+  const cause = affected.find(({ error }) => error !== null)?.error?.replace(/\.$/, '');
+  const where = nameOrCount(
+    affected.map(({ node }) => node),
+    view,
+  );
+  return warning(
+    isStale ? `No backup has been stored for ${elapsed(newest)}` : `Backups are failing on ${where}`,
+    affected.length < backups.length
+      ? 'The other nodes are still storing theirs.'
+      : 'Clients are not affected, but losing all nodes would lose every write since the last backup.',
+    `${cause === undefined ? '' : `The cause is: ${cause}. `}See “When backups fail” in docs/backup.md.`,
   );
 }
 

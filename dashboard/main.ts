@@ -7,7 +7,7 @@ import { diagnose, type Finding } from './health.ts';
 import { type History, mergeHistories } from './history.ts';
 import { type ClusterStatus, type FromNodes, MAX_GAP_MS, Model, type View } from './model.ts';
 import { NodeValues } from './node-values.ts';
-import { diagram, footer, health, lost, membership, nodesTable, SEVERITIES } from './overview.ts';
+import { diagram, footer, health, lost, membership, nodesSection, SEVERITIES } from './overview.ts';
 import { policiesTable } from './policies.ts';
 import { rankings } from './rankings.ts';
 import { load, poll } from './request.ts';
@@ -62,7 +62,7 @@ function redraw(): void {
   const availability = failure !== null ? 'lost' : severity === 'critical' ? 'outage' : 'available';
   render(byId('charts'), charts(view, availability, redraw));
   render(byId('diagram'), diagram(view));
-  render(byId('nodes'), nodesTable(view));
+  render(byId('nodes'), nodesSection(view));
   render(byId('policies'), policiesTable(view));
   render(byId('membership'), membership(view));
 }

@@ -1,7 +1,7 @@
 /** The cluster's health, and the nodes with their links. */
 import { type Child, h } from './dom.ts';
 import { ago, bytes, count, plural, time } from './format.ts';
-import { type Finding, THRESHOLDS } from './health.ts';
+import { backupSummary, type Finding, THRESHOLDS } from './health.ts';
 import { type LinkView, type NodeView, roleOf, type View } from './model.ts';
 
 /** Above this many nodes, the diagram shows only the links that are down or relayed. */
@@ -31,7 +31,17 @@ export function health({ cluster, nodes }: View, [first, ...rest]: readonly [Fin
     const command = `curl -d '{"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}' ${location.origin}/config`;
     return banner(
       first,
-      whatToDo(['Send the addresses of all nodes to any one of them: ', h('code', {}, command)]),
+      whatToDo([
+        'To create a cluster, send the addresses of all nodes to any one of them: ',
+        h('code', {}, command),
+      ]),
+      h(
+        'p',
+        {},
+        'To bring back a lost cluster from its backups instead, run ',
+        h('code', {}, 'quorate restore'),
+        '.',
+      ),
     );
   }
   const minor = rest
@@ -125,7 +135,12 @@ export function diagram({ nodes, links }: View): Child {
   );
 }
 
-export function nodesTable(view: View): Child {
+/** The table of the nodes, and the age of their latest backup. */
+export function nodesSection(view: View): Child {
+  return [nodesTable(view), h('p', { class: 'hint' }, `Backups: ${backupSummary(view)}`)];
+}
+
+function nodesTable(view: View): Child {
   const headings: readonly (readonly [string, string])[] = [
     ['Node', 'name'],
     ['Reaches', 'reach'],

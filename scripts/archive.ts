@@ -8,7 +8,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { packTar } from 'modern-tar';
-import { type OutputAsset, type RollupOptions, rollup } from 'rollup';
+import { type OutputAsset, type Plugin, type RollupOptions, rollup } from 'rollup';
 import { STAMP_DIRECTORY } from '../src/app/cli/challenge/data-directory.ts';
 import { glibcVersion, isRecentGlibc, librariesOf, nodeBinary, stripped } from './native.ts';
 import { archiveRuntime, type Component, componentsIn, isGlibc, SBOM_FILE, sbomOf } from './sbom.ts';
@@ -27,6 +27,8 @@ export interface ArchiveOptions {
   readonly input: string;
   /** Files to include besides the program; see `skeleton`. */
   readonly files: readonly Entry[];
+  /** These run before the plugins of rollup.config.mjs. */
+  readonly plugins?: Plugin[];
 }
 
 /** Some of an archive's files, and the third-party software in them. */
@@ -43,12 +45,12 @@ const MTIME = new Date('2026-01-01T00:00:00Z');
 /** Writes `target` atomically, so concurrent builds are safe. Returns the SBOM that the archive includes. */
 export async function buildArchive(
   target: string,
-  { folder, input, files }: ArchiveOptions,
+  { folder, input, files, plugins = [] }: ArchiveOptions,
 ): Promise<string> {
   if (process.platform !== 'linux' || process.arch !== 'x64') {
     throw new Error(`the archive can only be built on Linux x64, not on ${process.platform} ${process.arch}`);
   }
-  const parts = await Promise.all([program(input), native()]);
+  const parts = await Promise.all([program(input, plugins), native()]);
   const sbom = sbomOf(parts.flatMap(({ components }) => components));
   const entries = [
     ...withRequirements(files, parts[1].glibc),
@@ -84,9 +86,9 @@ export async function skeleton(): Promise<Entry[]> {
  * Bundles the program and its licenses as `npm run build` does, but as CommonJS. That starts with less CPU, because
  * importing node:http from an ES module loads Node's fetch implementation.
  */
-async function program(input: string): Promise<Part> {
+async function program(input: string, plugins: Plugin[]): Promise<Part> {
   const { default: config }: { default: RollupOptions } = await import(join(root, 'rollup.config.mjs'));
-  const build = await rollup({ ...config, input: join(root, input) });
+  const build = await rollup({ ...config, input: join(root, input), plugins: [plugins, config.plugins] });
   const { output } = await build.generate({
     entryFileNames: 'quorate.cjs',
     // Each dynamic import is a separate file, so that a node compiles only what it uses.

@@ -43,6 +43,11 @@ export interface Settings {
   readonly keyRetention: number;
   /** The number of stored idempotency keys and holds from which new ones are rejected. */
   readonly maxKeys: number;
+  /** Where the node writes its backups: `s3://BUCKET/PREFIX`, or a directory. If it is missing or empty, the node writes none. */
+  readonly backup?: string;
+  /** The time between two backups, and for how long they are kept, in milliseconds. */
+  readonly backupInterval: number;
+  readonly backupRetention: number;
   /** The paths of the credential files. */
   readonly tlsCert?: string;
   readonly tlsKey?: string;
@@ -88,8 +93,7 @@ function isReachable({ host }: ListenAddress): boolean {
   return !/^(?:127\.|::1$)/.test(host);
 }
 
-const MIN_TIMEOUT_MS = 10;
-const MAX_TIMEOUT_MS = 600_000;
+const MS_PER_UNIT = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const MAX_SAMPLE = 999_999;
 
 export const idArgument = new Argument('<id>', "name of this node's data directory, such as 1").argParser(
@@ -155,6 +159,7 @@ export const settingOptions = (data?: string): readonly Option[] => [
   ).argParser(parseDuration),
   policiesOption(),
   ...keyOptions(),
+  ...backupOptions(),
   ...securityOptions(),
   setting('--log-level <level>', 'minimum level to log to stderr').choices(LOG_LEVELS).default('info'),
   setting('--trace <file>', 'append every protocol event to this file, for the trace checker').argParser(
@@ -203,13 +208,32 @@ const networkOptions = (): Option[] => [
 const keyOptions = (): Option[] => [
   setting('--key-retention <duration>', 'how long idempotency keys and holds are remembered')
     .default(MAX_RETENTION_MS, '24h')
-    .argParser(parseRetention),
+    .argParser(
+      durationWithin(
+        `${MIN_RETENTION_MS / MS_PER_UNIT.m}m`,
+        `${MAX_RETENTION_MS / MS_PER_UNIT.h}h`,
+        '10m or 6h',
+      ),
+    ),
   setting(
     '--max-keys <count>',
     'number of stored idempotency keys and holds from which new ones are rejected',
   )
     .default(DEFAULT_MAX_ENTRIES)
     .argParser(parseCount(999_999_999_999)),
+];
+
+const backupOptions = (): Option[] => [
+  setting(
+    '--backup <location>',
+    'back up continuously to s3://BUCKET/PREFIX or to a directory (default: disabled)',
+  ).argParser((text) => (bucketIn(text) === null && text !== '' ? parsePath('directory')(text) : text)),
+  setting('--backup-interval <duration>', 'time between two backups, and so about what a restore can lose')
+    .default(60_000, '1m')
+    .argParser(durationWithin('100ms', '5m', '10s or 1m')),
+  setting('--backup-retention <duration>', 'how far back in time a restore can go')
+    .default(14 * MS_PER_UNIT.d, '14d')
+    .argParser(durationWithin('1s', '3650d', '48h or 30d')),
 ];
 
 const securityOptions = (): Option[] => [
@@ -248,18 +272,37 @@ function parseId(text: string): string {
   throw new InvalidArgumentError('Expected 1 to 64 letters, digits, "-" or "_", such as 1.');
 }
 
-export function parseDuration(text: string): number {
-  const [, digits, unit] = /^(\d{1,6})(ms|s|m)$/.exec(text) ?? [];
-  const ms = Number(digits) * (unit === 'm' ? 60_000 : unit === 's' ? 1_000 : 1);
-  if (ms >= MIN_TIMEOUT_MS && ms <= MAX_TIMEOUT_MS) return ms;
-  throw new InvalidArgumentError('Expected a duration from 10ms to 10m, such as 500ms, 2s or 1m.');
+/** NaN unless `text` is a duration, such as `500ms`. */
+function millisecondsIn(text: string): number {
+  const [, digits, unit] = /^(\d{1,6})(ms|s|m|h|d)$/.exec(text) ?? [];
+  return Number(digits) * MS_PER_UNIT[unit as keyof typeof MS_PER_UNIT];
 }
 
-function parseRetention(text: string): number {
-  const [, digits, unit = ''] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
-  const ms = Number(digits) * ({ s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }[unit] ?? 0);
-  if (ms >= MIN_RETENTION_MS && ms <= MAX_RETENTION_MS) return ms;
-  throw new InvalidArgumentError('Expected a duration from 2m to 24h, such as 10m or 6h.');
+/** Returns a parser for durations from `min` to `max`. Its result is in milliseconds. */
+function durationWithin(min: string, max: string, examples: string) {
+  return (text: string): number => {
+    const ms = millisecondsIn(text);
+    if (ms >= millisecondsIn(min) && ms <= millisecondsIn(max)) return ms;
+    throw new InvalidArgumentError(`Expected a duration from ${min} to ${max}, such as ${examples}.`);
+  };
+}
+
+export const parseDuration = durationWithin('10ms', '10m', '500ms, 2s or 1m');
+
+/**
+ * The bucket in a location of backups, or null if it is a path. `prefix` is empty, or ends with a slash. Throws if the location
+ * is any other URL. That isn't an InvalidArgumentError, because Commander would repeat the URL, which may have a password in it.
+ */
+export function bucketIn(location: string): { readonly name: string; readonly prefix: string } | null {
+  if (!/^(?:s3:|[a-z][a-z\d+.-]+:\/\/)/i.test(location)) return null;
+  const [, name, path = ''] = /^s3:\/\/([\w.-]+)(?:\/([^?#@]*))?$/.exec(location) ?? [];
+  const folders = path.split('/').filter((folder) => folder !== '');
+  if (name !== undefined && !folders.some((folder) => /^\.\.?$/.test(folder)))
+    return { name, prefix: folders.map((folder) => `${folder}/`).join('') };
+  throw new Error(
+    'the location of backups must be s3://BUCKET/PREFIX or a directory. ' +
+      'An endpoint and credentials go in AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+  );
 }
 
 export function parseListen(text: string): ListenAddress {

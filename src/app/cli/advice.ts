@@ -1,5 +1,9 @@
 /** A node words its errors for HTTP clients. Every message that a command repeats goes through here. */
 
+/** Follows the advice to create a cluster, which after a total loss would open an empty one to its clients. */
+export const RESTORE_ADVICE =
+  'To bring back a lost cluster instead, run: quorate restore LOCATION --members ADDRESS,…';
+
 const UPGRADE = 'either the node needs an upgrade for this command, or its URL in --node is wrong';
 
 /** In order. A pattern must not start with a quote. */

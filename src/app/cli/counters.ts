@@ -15,7 +15,7 @@ import {
 import { escapeName } from '../../../dashboard/format.ts';
 import type { ErrorCode } from '../../base/error-codes.ts';
 import { explain } from '../../base/observe/explain.ts';
-import { forCommandLine } from './advice.ts';
+import { forCommandLine, RESTORE_ADVICE } from './advice.ts';
 import { CommandFailure, exitOnOutputError } from './exit.ts';
 import { describe, probe } from './failover.ts';
 import { ProgressLine } from './output.ts';
@@ -176,7 +176,7 @@ export const HINTS: Readonly<Record<string, string>> = {
   'tls-required': 'Pass the CA certificate with --tls-ca.',
   'min-required': 'Pass the lowest allowed value with --min, such as --min 0.',
   'plan-unknown': 'Add the plan to the policy file, or assign another with: quorate plan set NAME PLAN',
-  'not-configured': 'To create a cluster, run: quorate members add ADDRESS…',
+  'not-configured': `To create a cluster, run: quorate members add ADDRESS…\n${RESTORE_ADVICE}`,
 } satisfies Partial<Record<ErrorCode, string>>;
 
 /**

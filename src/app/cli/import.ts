@@ -1,16 +1,13 @@
 /** `quorate import`: verifies a backup, then restores its horizon, its counters and its entries, in that order. */
-import { randomInt, randomUUID } from 'node:crypto';
-import { type FileHandle, open, unlink } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { randomInt } from 'node:crypto';
 import * as z from 'zod';
 import { COUNTERS_PER_IMPORT } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { tryParseJson } from '../../consensus/codec/configuration.ts';
+import { OLDEST_VERSION, releaseOf } from '../../consensus/register/version.ts';
 import { loadPolicies } from '../../counter/policy/reload.ts';
 import { checkSubscription, type OnInvalid } from '../../service/backup/convert.ts';
-import { BackupParser } from '../../service/backup/file.ts';
 import {
   type BackupRecord,
   type CounterRecord,
@@ -19,15 +16,32 @@ import {
   jsonLine,
   RestoreResult,
 } from '../../service/backup/records.ts';
+import { Erasures } from './erasures.ts';
 import { CommandFailure, EXIT_CODES } from './exit.ts';
 import { Failover } from './failover.ts';
 import { OneCluster } from './members.ts';
+import {
+  type BackupSelection,
+  type OpenBackup,
+  openVerified,
+  printAge,
+  type Summary,
+  warnIfDamaged,
+} from './open-backup.ts';
 import { formatCounters, formatEntries, formatRecords, ProgressLine } from './output.ts';
-import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
+import {
+  expectOk,
+  isInDoubt,
+  jsonOf,
+  NoResponseError,
+  requestNode,
+  requestOk,
+  withRetries,
+} from './request.ts';
 import { type CounterFate, RestoredCounters } from './restored-counters.ts';
 import type { Target, Targets } from './targets.ts';
 
-export interface ImportOptions {
+export interface ImportOptions extends BackupSelection {
   readonly node: Targets;
   readonly overwrite?: true;
   readonly listSkipped?: true;
@@ -43,7 +57,6 @@ export interface ImportOptions {
 const REQUEST_BYTES = 524_288;
 /** The maximum number of conflicts listed in the summary. */
 const CONFLICTS_SHOWN = 10;
-const CHUNK_BYTES = 65_536;
 
 /**
  * Resolves with the exit code. Rejects with a CommandFailure of kind `unknown` if part of the backup may have been imported. Any
@@ -55,7 +68,11 @@ export async function importCounters(file: string, options: ImportOptions): Prom
 }
 
 async function run(file: string, options: ImportOptions, files: AsyncDisposableStack): Promise<number> {
-  const backup = await openVerified(file, files);
+  const backup = await openVerified(file, files, options);
+  if (backup.moment !== undefined) {
+    console.error(`Reading ${formatRecords(backup.summary)} from ${backup.path}.`);
+    printAge(backup);
+  }
   warnIfDamaged(backup);
   if (options.check) return check(backup, options);
   const report = await sendBackup(backup, options);
@@ -63,14 +80,14 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
   return report.conflicts === 0 ? 0 : EXIT_CODES.conflict;
 }
 
-async function check({ file, summary }: OpenBackup, options: ImportOptions): Promise<number> {
+async function check({ records, summary }: OpenBackup, options: ImportOptions): Promise<number> {
   const policies = options.policies === undefined ? null : (await loadPolicies(options.policies)).policies;
   let invalid = 0;
   const onInvalid: OnInvalid = (name, reason) => {
     invalid += 1;
     warnOfInvalid(name, reason);
   };
-  for await (const record of new BackupParser(onInvalid).records(chunksOf(file))) {
+  for await (const record of records(onInvalid)) {
     if (isEntry(record)) break;
     const policy = policies?.match(record.name);
     if (policy) checkSubscription(record, policy, onInvalid);
@@ -87,8 +104,7 @@ const warnOfInvalid: OnInvalid = (name, reason) =>
   console.error(`Warning: the subscription of ${quote(name)} is no longer valid: ${reason}.`);
 
 /** Sends all records to the cluster, and prints a summary. Resolves with the output of `--json`. */
-export async function sendBackup({ file, summary }: OpenBackup, options: ImportOptions) {
-  const read = (onInvalid?: OnInvalid) => new BackupParser(onInvalid).records(chunksOf(file));
+export async function sendBackup({ records: read, summary }: OpenBackup, options: ImportOptions) {
   const restore = new Restorer(options, new RestoredCounters(summary.counters, read()));
   const progress = new ProgressLine();
   const total = summary.counters + summary.entries;
@@ -136,67 +152,6 @@ async function riskOf(nodes: Iterable<Target>, { overwrite }: ImportOptions): Pr
   return `${running.join(', ')} may still apply a part of it, which would ${effect}. Restart it before you let clients write.`;
 }
 
-export interface OpenBackup {
-  /** For messages. */
-  readonly path: string;
-  readonly file: FileHandle;
-  readonly summary: Summary;
-}
-
-export function warnIfDamaged({ path, summary }: OpenBackup): void {
-  if (summary.damaged > 0)
-    console.error(`Warning: ${path} is from a damaged node, and lacks what could not be read.`);
-}
-
-/** Reads the whole backup once, and keeps it open in `files`. `-` is stdin. */
-export async function openVerified(path: string, files: AsyncDisposableStack): Promise<OpenBackup> {
-  const name = path === '-' ? 'stdin' : path;
-  const opened = await openFile(path, files).catch((error: unknown) => {
-    throw new Error(`${name}: ${explain(error)}. Nothing was changed.`);
-  });
-  return { path: name, ...opened };
-}
-
-/** A pipe cannot be read again, so it is copied to a temporary file on the way. */
-async function openFile(path: string, files: AsyncDisposableStack) {
-  // Opening /dev/stdin fails if it is a socket.
-  const file = path === '-' || path === '/dev/stdin' ? null : files.use(await open(path));
-  if (file !== null && (await file.stat()).isFile()) return { file, summary: await verify(chunksOf(file)) };
-  const temporary = join(tmpdir(), `quorate-import-${randomUUID()}`);
-  const copy = files.use(
-    await open(temporary, 'wx+', 0o600).catch((cause: unknown) => {
-      throw new Error('reading a pipe needs a temporary file; set TMPDIR to a writable directory', { cause });
-    }),
-  );
-  // Unlinking it now frees the space no matter how the process exits.
-  await unlink(temporary);
-  async function* copied() {
-    for await (const chunk of file?.createReadStream({ autoClose: false }) ?? process.stdin) {
-      await copy.appendFile(chunk);
-      yield chunk;
-    }
-  }
-  return { file: copy, summary: await verify(copied()) };
-}
-
-/** Not a stream, because one that isn't read to its end keeps the file from closing. */
-async function* chunksOf(file: FileHandle): AsyncGenerator<Buffer> {
-  for (let position = 0; ; ) {
-    const { buffer, bytesRead } = await file.read({ buffer: Buffer.allocUnsafe(CHUNK_BYTES), position });
-    if (bytesRead === 0) return;
-    position += bytesRead;
-    yield buffer.subarray(0, bytesRead);
-  }
-}
-
-type Summary = BackupParser['summary'];
-
-async function verify(chunks: AsyncIterable<Buffer>): Promise<Summary> {
-  const parser = new BackupParser();
-  for await (const _ of parser.records(chunks));
-  return parser.summary;
-}
-
 /** A request has either counters or entries, because the outcome of a counter determines how its holds are restored. */
 async function* requestsOf(records: AsyncIterable<BackupRecord>): AsyncGenerator<BackupRecord[]> {
   let request: BackupRecord[] = [];
@@ -236,6 +191,9 @@ function resultsIn(body: string, expected: number): RestoreResult[] | null {
   return results?.length === expected ? results : null;
 }
 
+/** The fields of a request that say what to do with its records. */
+type ImportMode = { readonly overwrite: boolean } | { readonly undoErase: true };
+
 const TAGS = 2 ** 52;
 
 /** Whether later requests can change the entry: it belongs to a hold that hasn't ended, or to a sequence. */
@@ -258,6 +216,10 @@ class Restorer {
   readonly #restored: RestoredCounters;
   /** The counters of the current request that are not as the backup has them. */
   readonly #fates = new Map<string, CounterFate>();
+  /** Null in a restore, whose cluster has no erases of its own. */
+  readonly #erasures: Erasures | null;
+  /** Whether the cluster version allows undoing an erase. Undefined until there is one to undo. */
+  #canUndoErases: boolean | undefined;
   #hasSkippedHolds = false;
   readonly #tagOffset = randomInt(1, 2 ** 47);
   /** The latest expiry of an entry that wasn't restored because it has expired. */
@@ -268,6 +230,7 @@ class Restorer {
   constructor(options: ImportOptions, restored: RestoredCounters) {
     this.#options = options;
     this.#restored = restored;
+    this.#erasures = options.backup === undefined ? new Erasures() : null;
     this.#failover = new Failover(options.node);
     this.#cluster = new OneCluster(options.node);
   }
@@ -289,25 +252,41 @@ class Restorer {
     const orphans: BackupRecord[] = [];
     for (const record of records) {
       const fate = isEntry(record) ? await this.#restored.fateOf(record) : 'restored';
+      if (fate === 'restored' && isEntry(record)) this.#erasures?.add(record);
       const isOrphan = fate === 'absent' && isOpen(record as EntryRecord);
       // A key or a grant's ID would claim that the cluster's counter includes a write that it lacks.
       if (fate === 'conflict') this.#entries.skipped += 1;
       else (isOrphan ? orphans : regular).push(this.#retagged(record, !isOrphan));
     }
-    await this.#sendAll(regular, overwrite);
-    await this.#sendAll(orphans, false);
+    const last = records.at(-1);
+    // This comes first, because overwriting the cluster's erase would lose who made it.
+    if (last !== undefined && isEntry(last)) await this.#undoErases(last);
+    await this.#sendAll(regular, { overwrite });
+    await this.#sendAll(orphans, { overwrite: false });
     for (const record of records)
       if (!isEntry(record)) this.#restored.add(this.#fates.get(record.name) ?? 'restored');
     this.#fates.clear();
   }
 
-  async #sendAll(records: readonly BackupRecord[], overwrite: boolean): Promise<void> {
+  async #undoErases(last?: EntryRecord): Promise<void> {
+    const erases = this.#erasures?.take(last) ?? [];
+    if (erases.length === 0) return;
+    this.#canUndoErases ??= await this.#retry(async (node, signal) => {
+      const { clusterVersion } = jsonOf(await requestOk(node, '/status', { signal }));
+      return clusterVersion !== releaseOf(OLDEST_VERSION);
+    });
+    for (let at = 0; this.#canUndoErases && at < erases.length; at += COUNTERS_PER_IMPORT)
+      await this.#sendAll(erases.slice(at, at + COUNTERS_PER_IMPORT), { undoErase: true });
+  }
+
+  async #sendAll(records: readonly BackupRecord[], mode: ImportMode): Promise<void> {
     let left = records;
     while (left.length > 0)
-      left = await this.#retry((node, signal) => this.#attempt(left, overwrite, node, signal));
+      left = await this.#retry((node, signal) => this.#attempt(left, mode, node, signal));
   }
 
   async finish(): Promise<void> {
+    await this.#undoErases();
     await this.#raiseHorizon(this.#horizon);
   }
 
@@ -368,12 +347,12 @@ class Restorer {
   /** Returns the records that need a retry. Rejects if no record got a final outcome. */
   async #attempt(
     records: readonly BackupRecord[],
-    overwrite: boolean,
+    mode: ImportMode,
     node: Target,
     signal?: AbortSignal,
   ): Promise<BackupRecord[]> {
     const { backup } = this.#options;
-    const body = { [records.some(isEntry) ? 'entries' : 'counters']: records, overwrite, backup };
+    const body = { [records.some(isEntry) ? 'entries' : 'counters']: records, ...mode, backup };
     const request = { json: body, accept: 'application/json', signal };
     const response = await requestNode(node, '/import', request).catch((error: unknown) => {
       if (error instanceof NoResponseError && error.mayHaveArrived) this.#doubt(node);
@@ -385,28 +364,30 @@ class Restorer {
     const left: BackupRecord[] = [];
     for (const [at, record] of records.entries()) {
       const result = results?.[at];
-      if (result === undefined || !(await this.#settle(record, result))) left.push(record);
+      if (result === undefined || result.outcome === 'unknown' || result.outcome === 'unavailable')
+        left.push(record);
+      else if (!('undoErase' in mode)) await this.#count(record, result.outcome, result.existing);
     }
     if (left.length < records.length) return left;
     expectOk(node, response);
     throw unexpectedResponse(node);
   }
 
-  /** Returns whether the outcome is final. */
-  async #settle(record: BackupRecord, result: RestoreResult): Promise<boolean> {
-    const { outcome, existing } = result;
-    if (outcome === 'unknown' || outcome === 'unavailable') return false;
+  async #count(
+    record: BackupRecord,
+    outcome: keyof RestoreCounts,
+    existing: RestoreResult['existing'],
+  ): Promise<void> {
     if (isEntry(record)) {
       this.#entries[outcome] += 1;
       if (outcome === 'skipped' && record.hold !== undefined) this.#hasSkippedHolds = true;
       if (outcome === 'expired') this.#horizon = Math.max(this.#horizon, record.expiresAt);
-      return true;
+      return;
     }
     this.#counters[outcome] += 1;
     if (outcome === 'expired') this.#fates.set(record.name, 'absent');
     if (existing !== undefined) this.#conflict(record, existing);
     if (outcome === 'skipped' && this.#options.listSkipped) await print(jsonLine({ ...record, existing }));
-    return true;
   }
 
   #conflict({ name, value, assignment }: CounterRecord, found: NonNullable<RestoreResult['existing']>): void {
@@ -454,6 +435,10 @@ class Restorer {
       lines.push(
         "Warning: some holds already existed, and may differ from the backup's. If their counters had been deleted, " +
           'a retried commit can count again. To replace them, run the import with --overwrite.',
+      );
+    if (this.#canUndoErases === false)
+      lines.push(
+        'If a customer was erased after this backup, their activity stays hidden. To uncover it, run the import again once the cluster version is 2.1.',
       );
     if (skipped > 0 && this.#conflicts === 0) lines.push('All skipped counters match the backup.');
     if (this.#conflicts > 0)

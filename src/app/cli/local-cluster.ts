@@ -155,7 +155,8 @@ function spawnMember(
   if (trace !== undefined) flags.push('--trace', traceFileOf(trace, id));
   // Over the IPC channel, the member detects when this process exits and reports when it is listening.
   const child = spawn(command, [...node, 'start', id, ...flags], {
-    env: { ...MALLOC_SETTINGS, ...process.env },
+    // A cluster for trying things out must not add its backups to those of a real one.
+    env: { ...MALLOC_SETTINGS, ...process.env, QUORATE_BACKUP: '' },
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
   const member: LocalMember = {

@@ -1,9 +1,11 @@
 /** `quorate members`: lists the nodes of a cluster and changes its membership. */
+
 import { setTimeout as pause } from 'node:timers/promises';
 import * as z from 'zod';
 import { parseNode } from '../../consensus/cluster/addresses.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
+import { RESTORE_ADVICE } from './advice.ts';
 import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
 import { ProgressLine, table } from './output.ts';
@@ -459,7 +461,7 @@ function print(report: MembersResponse, node: Target, { json }: MembersFlags): v
   }
   if (report.epoch === 0) {
     console.log(
-      `${node} does not belong to a cluster yet. To create one, run: quorate members add ADDRESS… --node ${node}`,
+      `${node} does not belong to a cluster yet. To create one, run: quorate members add ADDRESS… --node ${node}\n${RESTORE_ADVICE}`,
     );
     return;
   }

@@ -25,6 +25,11 @@ export function formatEntries(count: number): string {
   return count === 1 ? '1 key or hold' : `${count} keys and holds`;
 }
 
+/** Formats a Unix time in milliseconds so that `--at` selects exactly that time. */
+export function formatTime(time: number): string {
+  return new Date(time).toISOString();
+}
+
 /** Without a terminal, progress is printed as a new line this often. */
 const PROGRESS_INTERVAL_MS = 5_000;
 

@@ -20,6 +20,8 @@ import {
   storeArgument,
   tlsCaOption,
 } from '../../service/settings.ts';
+import type { Advance } from './advance.ts';
+import type { BackupsOptions } from './archives.ts';
 import type { CheckOptions } from './check.ts';
 import { reportUsageError } from './exit.ts';
 import type { ImportOptions } from './import.ts';
@@ -67,16 +69,20 @@ const OPEN_NODE_ADVICE =
   'Other machines can read and write every counter. Either block the port with a firewall, or start the node with ' +
   '--tokens FILE (see `quorate tokens add`) and with --secret FILE or --tls-ca FILE.';
 
+const NO_BACKUP_ADVICE =
+  'To survive the loss of all nodes, start at least three of them with --backup LOCATION. See docs/backup.md';
+
 function addStartCommand(program: Command): void {
   const start = program
     .command('start')
     .description(
-      'Run a node. It starts serving counters once `quorate members add` has added it to a cluster.',
+      'Run a node. It starts serving counters once `quorate members add` or `quorate restore` has made it a member of a cluster.',
     )
     .addArgument(idArgument)
     .action(async (id: string, options: Omit<Settings, 'id'>) => {
       const log = await runNode({ ...options, id });
       if (isOpen(options)) log('warn', 'authentication disabled', { advice: OPEN_NODE_ADVICE });
+      if (!options.backup) log('info', 'backups disabled', { advice: NO_BACKUP_ADVICE });
     });
   for (const option of settingOptions('quorate-data')) start.addOption(option);
 }
@@ -564,38 +570,95 @@ function addUsageCommand(program: Command): void {
     .action(lazy(() => import('./usage.ts'), 'usage'));
 }
 
+const LOCATION = "the nodes' --backup location";
+
+/** Adds the options that select a moment from a location of backups. */
+function withMomentOptions(command: Command): Command {
+  return command
+    .option(
+      '--at <time>',
+      'use the last backup at or before this time, such as 2027-02-01T09:30:00Z (default: the latest)',
+    )
+    .option(...CLUSTER_OPTION);
+}
+
+const CLUSTER_OPTION = [
+  '--cluster <id>',
+  'the cluster to use, if the location has backups of several',
+] as const;
+
+function parseAdvance(text: string, previous: Advance[] = []): Advance[] {
+  const [, prefix, amount] = /^(.+)=([1-9]\d{0,29})$/s.exec(text) ?? [];
+  if (prefix !== undefined && amount !== undefined) return [...previous, { prefix, amount: BigInt(amount) }];
+  throw new InvalidArgumentError('Expected a prefix and a positive integer, such as ids/=1000000.');
+}
+
+function parseSelector(text: string, previous: string[] = []): string[] {
+  // An unset shell variable must not select every counter.
+  if (text === '') throw new InvalidArgumentError('It must not be empty.');
+  return collect(text, previous);
+}
+
 function addBackupCommands(program: Command): void {
+  program
+    .command('backups')
+    .description('List the times that can be restored. Exits with 5 if a backup is damaged.')
+    .argument('<location>', `${LOCATION}: s3://BUCKET/PREFIX or a directory`)
+    .option('--verify', 'read every file, and check its checksum')
+    .option(...CLUSTER_OPTION)
+    .option(...JSON_FLAG)
+    .action(async (location: string, options: BackupsOptions) => {
+      process.exitCode = await (await import('./archives.ts')).listBackups(location, options);
+    });
+  withMomentOptions(withNodeOptions(program.command('restore'), 'the members'))
+    .description('Create a cluster from a backup. It serves no client until that is done. Safe to run again.')
+    .argument(
+      '<backup...>',
+      `${LOCATION}, an exported file, or - for stdin; of several, the latest is restored`,
+    )
+    .requiredOption(
+      '--members <addresses>',
+      'comma-separated nodes of the new cluster, started with empty data directories',
+      (text) => [...new Set(text.split(',').map(parseAddress))],
+    )
+    .option(
+      '--advance <prefix=amount>',
+      'add this amount to the counters with this prefix, so that they hand out no ID twice (repeatable)',
+      parseAdvance,
+    )
+    .option(...JSON_FLAG)
+    .action(lazy(() => import('./restore.ts'), 'restoreCluster'));
+  withMomentOptions(withNodeOptions(program.command('import')))
+    .description(
+      "Add a backup's counters to a live cluster. Exits with 4 if one exists and differs. Safe to run again.",
+    )
+    .argument('<backup>', `${LOCATION}, an exported file, or - for stdin`)
+    .option(
+      '--counter <name>',
+      'import only this counter, with its keys, holds and activity (repeatable)',
+      parseSelector,
+    )
+    .option(
+      '--prefix <prefix>',
+      'import only the counters whose names start with this (repeatable)',
+      parseSelector,
+    )
+    .option('--overwrite', 'replace existing counters, keys and holds instead of skipping them')
+    .option('--list-skipped', 'print each skipped counter to stdout, as a line of JSON')
+    .option('--check', 'only verify the backup; needs no cluster')
+    .option('--policies <file>', 'with --check, name the subscriptions that are invalid under these policies')
+    .option(...JSON_FLAG)
+    .action(async (backup: string, options: ImportOptions) => {
+      process.exitCode = await (await import('./import.ts')).importCounters(backup, options);
+    });
   withNodeOptions(program.command('export'))
-    .description('Back up all counters, with their TTLs, rate limits, idempotency keys and holds.')
+    .description('Write all counters to a file, with their TTLs, rate limits, idempotency keys and holds.')
     .option('--output <file>', 'replace this file once the backup is complete (default: stdout)')
     .option('--local', "export the node's local data, which needs no majority but may be stale")
     .option('--data <directory>', "export directly from a stopped node's data directory")
     .option('--json', 'with --output, print the result as JSON')
     .addHelpText('after', RECOVERY_HELP)
     .action(lazy(() => import('./export.ts'), 'exportCounters'));
-  withNodeOptions(program.command('restore'), 'the members')
-    .description('Create a cluster from a backup. It serves no client until that is done. Safe to run again.')
-    .argument('<file...>', 'a backup, or - for stdin; of several from one cluster, the latest is restored')
-    .requiredOption(
-      '--members <addresses>',
-      'comma-separated nodes of the new cluster, started with empty data directories',
-      (text) => [...new Set(text.split(',').map(parseAddress))],
-    )
-    .option(...JSON_FLAG)
-    .action(lazy(() => import('./restore.ts'), 'restoreCluster'));
-  withNodeOptions(program.command('import'))
-    .description(
-      "Add a backup's counters to a live cluster. Exits with 4 if one exists and differs. Safe to run again.",
-    )
-    .argument('<file>', 'a backup written by `quorate export`, or - for stdin')
-    .option('--overwrite', 'replace existing counters, keys and holds instead of skipping them')
-    .option('--list-skipped', 'print each skipped counter to stdout, as a line of JSON')
-    .option('--check', 'only verify the file; needs no cluster')
-    .option('--policies <file>', 'with --check, name the subscriptions that are invalid under these policies')
-    .option(...JSON_FLAG)
-    .action(async (file: string, options: ImportOptions) => {
-      process.exitCode = await (await import('./import.ts')).importCounters(file, options);
-    });
 }
 
 function addCertsCommand(program: Command): void {

@@ -3,15 +3,19 @@ import { setTimeout as pause } from 'node:timers/promises';
 import * as z from 'zod';
 import type { Address } from '../../consensus/cluster/configuration.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
+import { type Advance, Advances } from './advance.ts';
+import type { Moment } from './archives.ts';
 import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
-import { type OpenBackup, openVerified, sendBackup, warnIfDamaged } from './import.ts';
+import { sendBackup } from './import.ts';
 import { expectUnclaimed, OneCluster } from './members.ts';
+import { type OpenBackup, openVerified, printAge, timeOf, warnIfDamaged } from './open-backup.ts';
 import { formatRecords } from './output.ts';
 import { peerOf, requestOk, withRetries } from './request.ts';
 import { DEFAULT_TARGETS, type Target, type Targets } from './targets.ts';
 
-export interface RestoreOptions {
+export interface RestoreOptions extends Moment {
+  readonly advance?: readonly Advance[];
   readonly members: readonly Address[];
   readonly node: Targets;
   readonly json?: true;
@@ -53,15 +57,21 @@ async function run(
   files: AsyncDisposableStack,
 ): Promise<void> {
   const { members } = options;
-  const candidates: OpenBackup[] = [];
-  for (const path of paths) candidates.push(await openVerified(path, files));
-  const chosen = latestOf(candidates);
+  const candidates: (OpenBackup & { readonly advances: Advances })[] = [];
+  for (const path of paths) {
+    const advances = new Advances(options.advance ?? []);
+    candidates.push({ ...(await openVerified(path, files, options, advances.count)), advances });
+  }
+  const latest = latestOf(candidates);
+  const chosen = latest.advances.applyTo(latest);
   const { path, summary } = chosen;
   const { sha256: backup, counters, entries } = summary;
-  const latest = paths.length > 1 ? ', which is the latest' : '';
-  console.error(`Restoring ${formatRecords(summary)} from ${path}${latest}.`);
+  const choice = paths.length > 1 ? ', which is the latest' : '';
+  console.error(`Restoring ${formatRecords(summary)} from ${path}${choice}.`);
+  printAge(chosen);
+  for (const line of latest.advances.describe()) console.error(line);
   warnIfDamaged(chosen);
-  for (const other of candidates.filter((one) => one !== chosen && one.summary.consistency === 'local'))
+  for (const other of candidates.filter((one) => one !== latest && one.summary.consistency === 'local'))
     console.error(
       `Warning: ${other.path} is not used, so the increments that only its node has (status 202) are lost.`,
     );
@@ -72,15 +82,19 @@ async function run(
     await sendBackup(chosen, { node: nodes, backup })
       .then(() => open(nodes, members, backup))
       .catch((error: Error) => {
-        const advice =
-          'The cluster serves no client until the restore has finished, so run the command again.';
+        // If the archive's cluster is still running, as in a rehearsal, its latest moment will have changed.
+        const same = chosen.moment === undefined ? '' : `, with --at ${chosen.moment}`;
+        const advice = `The cluster serves no client until the restore has finished, so run the command again${same}.`;
         throw new CommandFailure(`${error.message}\n${advice}`, 'unknown');
       });
     console.error('The cluster is restored, and serves clients.');
   }
   for (const warning of await warningsOf(nodes, members).catch(() => []))
     console.error(`Warning: ${warning}`);
-  if (options.json) console.log(JSON.stringify({ file: path, counters, entries, changed: !wasComplete }));
+  if (options.json)
+    console.log(
+      JSON.stringify({ file: path, time: timeOf(chosen), counters, entries, changed: !wasComplete }),
+    );
 }
 
 /**

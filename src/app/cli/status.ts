@@ -1,9 +1,9 @@
 /** `quorate status`, which shows the same data as the dashboard, and `quorate` without a command. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { ago, count, time } from '../../../dashboard/format.ts';
-import { diagnose } from '../../../dashboard/health.ts';
+import { backupSummary, diagnose } from '../../../dashboard/health.ts';
 import { type ClusterStatus, Model, type NodeView, roleOf, type View } from '../../../dashboard/model.ts';
-import { forCommandLine } from './advice.ts';
+import { forCommandLine, RESTORE_ADVICE } from './advice.ts';
 import { exitOnOutputError } from './exit.ts';
 import { Failover, failOver } from './failover.ts';
 import { PITCH, table } from './output.ts';
@@ -73,7 +73,7 @@ function formatStatus(view: View, node: Target, live: number | null): string {
   if (view.cluster.own.rejectedBy !== undefined || view.cluster.own.awaitsRepair)
     return `${headline}. ${forCommandLine(detail)}\n${advice}`;
   if (view.nodes.length === 0)
-    return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}`;
+    return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}\n${RESTORE_ADVICE}`;
   const { records, keys, clusterVersion, policies } = view.cluster.own;
   const rows = view.nodes.map(({ address, state, since, rejection, status, rates }: NodeView) => [
     address,
@@ -92,6 +92,7 @@ function formatStatus(view: View, node: Target, live: number | null): string {
     table([['NODE', 'STATE', 'ROLE', 'INCREMENTS/S', 'READS/S', 'P99', 'VERSION'], ...rows]),
     '',
     `${live === null ? '' : `Counters: ${count(live)}. `}Records on disk: ${count(records)}. Keys and holds: ${count(keys.stored)} of ${count(keys.max)}.`,
+    `Backups: ${backupSummary(view)}`,
     `Cluster version: ${clusterVersion}`,
     ...(policies ? [`Policies: ${policies}`] : []),
     `Dashboard: ${urlOf(node, '/')}`,
@@ -132,6 +133,7 @@ function nextSteps(response: NodeResponse | null, node: Target): string[][] {
     return [
       [`quorate members add ${isUrl(node) ? new URL(node).host : node}`, 'create a single-node cluster'],
       ['quorate members add ADDRESS…', 'create a cluster from several running nodes'],
+      ['quorate restore LOCATION --members …', 'bring back a lost cluster from its backups'],
     ];
   return [
     ['quorate plan ls', 'list the customers and their plans'],

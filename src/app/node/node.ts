@@ -43,6 +43,8 @@ import type { NodeService } from '../../service/api/service.ts';
 import { type Access, NO_TOKENS } from '../../service/auth/access.ts';
 import { Authenticator } from '../../service/auth/authenticator.ts';
 import { TokenReloader } from '../../service/auth/tokens.ts';
+import { openArchive } from '../../service/backup/archive/open.ts';
+import { ContinuousBackup } from '../../service/backup/continuous.ts';
 import { checkPeerAuthentication, type Settings } from '../../service/settings.ts';
 import { Metrics, metered } from '../../service/statistics/metrics.ts';
 import { thresholdReporter } from '../../service/statistics/policy-metrics.ts';
@@ -115,16 +117,17 @@ export async function startNode(
   const { security } = credentials;
   const metrics = new Metrics();
   const tokenFile = settings.tokens === undefined ? null : await TokenReloader.start(settings.tokens, log);
-  const access = tokenFile?.tokens ?? NO_TOKENS;
   phases.end('credentials');
-  const { store, damaged } = await openStore(directory, settings, log, metrics, phases, isEmbedded);
+  const backup = await openBackup(settings, log, metrics);
+  const observers = { log, metrics, phases, backup };
+  const { store, damaged } = await openStore(directory, settings, observers, isEmbedded);
   const trace = openTrace(settings, store.incarnation, log);
   const [failed, left] = [Promise.withResolvers<Error>(), Promise.withResolvers<void>()];
   let hasLeft = false;
   const bound: BoundSettings = { ...settings };
   const boot = randomUUID();
   const scripts = createScriptCache(() => service.node.links, metrics);
-  const parts = { security, scripts, throttledLog: throttled(log), gate: new Gate() };
+  const parts = { security, scripts, metrics, log, throttledLog: throttled(log), gate: new Gate() };
   const linkOptions = { ...linkOptionsOf(parts), log, clock: trace ?? undefined, nonce: boot };
   const service: Service = createService({
     settings: bound,
@@ -149,14 +152,13 @@ export async function startNode(
   const policyFile = await applyPolicies(service, store, !isEmbedded).catch(abandon);
   metrics.files = { policies: policyFile, tokens: tokenFile, credentials: security.isEnabled && credentials };
   credentials.peers = peersOf(service);
-  const servers = createServers({ ...parts, settings, service, access, metrics, log, grpcModule });
-  await listen(servers, service, bound).catch(async (error: unknown) => {
-    await servers.stop(0);
-    await abandon(error);
-  });
+  const access = tokenFile?.tokens ?? NO_TOKENS;
+  const servers = createServers({ ...parts, settings, service, access, grpcModule });
+  await listen(servers, service, bound).catch((error: unknown) => servers.stop(0).then(() => abandon(error)));
   phases.end('rejoin');
   policyFile?.start();
-  const timers = startTimers({ ...parts, service, metrics, log }, servers, directory, store);
+  void backup?.run({ service, execute: service.execute, store: store.identity });
+  const timers = startTimers({ ...parts, service }, servers, directory, store);
   return {
     started: { listen: hostAndPort(bound.listen), directory, ...identityOf(store), ...phases.durations },
     port: bound.listen.port,
@@ -169,6 +171,7 @@ export async function startNode(
       log('info', 'stopping');
       tokenFile?.close();
       policyFile?.close();
+      backup?.stop();
       await service.announceStop();
       const cut = await servers.stop(SHUTDOWN_TIMEOUT_MS);
       await service.node.stop();
@@ -503,13 +506,25 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
   return new TraceFile({ file, incarnation, sample, failed });
 }
 
+/** Null without --backup. The code is loaded before the node serves, because loading the AWS SDK blocks for a while. */
+async function openBackup(settings: Settings, log: Log, metrics: Metrics): Promise<ContinuousBackup | null> {
+  const { backup: location, backupInterval: interval, backupRetention: retention } = settings;
+  if (!location) return null;
+  const backup = new ContinuousBackup({ archive: await openArchive(location), interval, retention, log });
+  metrics.backup = backup;
+  return backup;
+}
+
+interface StoreObservers extends Pick<ServerParts, 'log' | 'metrics'> {
+  readonly phases: Phases;
+  readonly backup: ContinuousBackup | null;
+}
+
 /** Opens the store, waiting for the lock if this node's previous process is still shutting down. */
 async function openStore(
   directory: string,
   settings: Settings,
-  log: Log,
-  metrics: Metrics,
-  phases: Phases,
+  { log, metrics, phases, backup }: StoreObservers,
   isEmbedded: boolean,
 ) {
   // An embedded node has to be ready when it has started, and usually has no peers to copy from.
@@ -543,6 +558,7 @@ async function openStore(
         durability: settings.durability,
         journalBytes,
         wrote,
+        applied: (write, { acks }) => backup?.applied(write, acks.horizon),
         checkpointed,
         space,
       });

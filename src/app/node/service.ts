@@ -74,7 +74,7 @@ import { Watches } from './watches.ts';
 const STATS_MAX_AGE_MS = 1_000;
 
 const UNCONFIGURED =
-  'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}';
+  'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}, or recreate a lost cluster from its backups with `quorate restore`';
 
 const STOPPING = unavailable('this node is shutting down; try another');
 
@@ -135,6 +135,7 @@ function billingDigest(policies: Policies | null): string | null {
   return policies !== null && isBilling ? policies.digest : null;
 }
 
+type ExportRequest = BackupRequest & { readonly type: 'export' };
 type ReportRequest = BackupRequest & { readonly type: 'report' };
 
 export class Service<Node extends ServedNode = ClusterNode> implements NodeService {
@@ -259,7 +260,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   protected perform(request: CounterRequest | BackupRequest, respond: (result: Result) => void): void {
     const { core } = this.node;
     if (this.#isRestoring && !isPartOfImport(request)) respond(isolated(RESTORING));
-    else if (request.type === 'export') this.#export(request.isLocal, respond);
+    else if (request.type === 'export') this.#export(request, respond);
     else if (core === null) respond(isolated(this.#unavailableReason));
     else if (request.type === 'report') this.#report(core, request, respond);
     else if (request.type === 'finalize') {
@@ -322,7 +323,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   /** A local export needs no running core, and includes votes and sums that are not known to be committed. */
-  #export(isLocal: boolean, done: (result: Result<'export'>) => void): void {
+  #export({ isLocal, selection }: ExportRequest, done: (result: Result<'export'>) => void): void {
     const { core } = this.node;
     const open = () =>
       this.#open((snapshot) => {
@@ -334,6 +335,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
             self: isLocal ? this.node.id : null,
             now,
             isSynchronized,
+            selection,
           }),
         } as const;
       });

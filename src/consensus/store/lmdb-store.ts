@@ -87,6 +87,8 @@ export interface LmdbStoreOptions {
   readonly journalBytes?: number;
   /** Called after each journal write becomes durable. */
   readonly wrote?: Wrote;
+  /** Called in the turn in which a write becomes visible, with the shared state after it. */
+  readonly applied?: Applied | undefined;
   /** Called after each checkpoint. The time includes its pauses. */
   readonly checkpointed?: Wrote;
   readonly space?: SpaceListener;
@@ -100,6 +102,7 @@ export interface ScrubbedStore extends NodeStore {
 }
 
 type Wrote = (milliseconds: number, bytes: number) => void;
+type Applied = (write: StoreWrite, shared: SharedState) => void;
 
 /** Opens or creates the store in `directory`. Rejects with a StoreError, whose message is meant for the operator. */
 export async function openLmdbStore(options: LmdbStoreOptions): Promise<ScrubbedStore> {
@@ -161,6 +164,7 @@ class LmdbStore implements ScrubbedStore {
   readonly #scale: number;
   readonly #watchdog: Watchdog;
   readonly #wrote: Wrote;
+  readonly #applied: Applied;
   readonly #checkpointed: Wrote;
   readonly #timed: Timed = (transaction) => this.#watchdog.guard(transaction);
   /** Like `#timed`, for an LMDB transaction, after which the space is measured again. */
@@ -199,6 +203,7 @@ class LmdbStore implements ScrubbedStore {
     {
       watchdog = WRITE_TIMEOUT_MS,
       wrote = () => {},
+      applied = () => {},
       checkpointed = () => {},
       journalBytes = JOURNAL_BYTES,
     }: LmdbStoreOptions,
@@ -206,6 +211,7 @@ class LmdbStore implements ScrubbedStore {
     this.#scale = Math.min(1, Math.max(MIN_SCALE, journalBytes / JOURNAL_BYTES));
     this.#space = space;
     this.#wrote = wrote;
+    this.#applied = applied;
     this.#checkpointed = checkpointed;
     this.identity = opened.node.identity;
     this.incarnation = opened.node.incarnation;
@@ -346,7 +352,7 @@ class LmdbStore implements ScrubbedStore {
     const state = this.#state;
     switch (state.kind) {
       case 'idle':
-        this.#state = { kind: 'writing', finished: this.#finish(this.#persist(write), done) };
+        this.#state = { kind: 'writing', finished: this.#finish(write, done) };
         break;
       case 'writing':
         throw new Error('a write is in flight: wait for its `done` callback');
@@ -376,11 +382,12 @@ class LmdbStore implements ScrubbedStore {
     this.#manifest.release();
   }
 
-  #finish(persisted: Promise<StoreTransaction | null>, done: (error: Error | null) => void): Promise<void> {
-    return persisted.then(
+  #finish(write: StoreWrite, done: (error: Error | null) => void): Promise<void> {
+    return this.#persist(write).then(
       (transaction) => {
         // No read may see the write before `done` is called, not even in a microtask.
         transaction?.apply();
+        this.#applied(write, this.#contents.shared);
         this.#state = { kind: 'idle' };
         this.#rotateIfNeeded();
         done(null);

@@ -89,9 +89,28 @@ export interface AllOrNothing {
   readonly holdId?: string;
 }
 
+/** A set of rows: counters by name, and entries by `entryKey`. Both are listed in byte order. */
+export interface RowNames {
+  addCounter(name: string): void;
+  addEntry(key: string): void;
+  counters(): Iterable<string>;
+  entries(): Iterable<string>;
+}
+
+/**
+ * What makes a linearizable export a file of a chain. The rows of unfinished all-or-nothing requests are added to both sets,
+ * because their records depend on other counters, and so can change without a write.
+ */
+export interface RowSelection {
+  /** The rows to export, or null for all. A row that a full export would leave out gets a record that says `removed`. */
+  readonly only: RowNames | null;
+  /** The rows for the next file. */
+  readonly next: RowNames;
+}
+
 export type BackupRequest =
   /** Takes a linearizable snapshot. With `isLocal`, it takes this node's data as it is, which works without a majority. */
-  | { readonly type: 'export'; readonly isLocal: boolean }
+  | { readonly type: 'export'; readonly isLocal: boolean; readonly selection?: RowSelection }
   /**
    * Closes `time`, a Unix time in milliseconds. Each write at an earlier time then either is in all later linearizable reads,
    * or never counts. That holds for the states of the result's `era` and earlier ones.

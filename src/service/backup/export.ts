@@ -3,8 +3,9 @@
 import { MAX_CLOCK_SKEW_MS } from '../../base/limits.ts';
 import { compareVotes, type NodeId } from '../../consensus/paxos/ballot.ts';
 import { openVote } from '../../consensus/paxos/learner.ts';
+import { EMPTY_REGISTER } from '../../consensus/paxos/message.ts';
 import { compareNames } from '../../consensus/register/name-order.ts';
-import { type EntryRow, rowsAbove } from '../../consensus/register/recent-entries.ts';
+import { type EntryRow, ID_LENGTH, rowsAbove } from '../../consensus/register/recent-entries.ts';
 import { counts } from '../../consensus/register/state.ts';
 import {
   type CounterRegister,
@@ -16,7 +17,7 @@ import { stateIn } from '../../counter/machine.ts';
 import { unsealed } from '../../counter/state/sealed.ts';
 import { type CounterState, closedValue } from '../../counter/state/state.ts';
 import { ttlFrom, type Value, valueAt } from '../../counter/value.ts';
-import type { Backup } from '../api/execute.ts';
+import type { Backup, RowSelection } from '../api/execute.ts';
 import { isShadowName } from '../api/names.ts';
 import { FinishedRequests } from './finished-requests.ts';
 import { type BackupRecord, entryRecordOf, hasState, recordOf } from './records.ts';
@@ -33,9 +34,19 @@ export interface ExportOptions extends Partial<Pick<Backup, 'cluster'>> {
   readonly isSynchronized: boolean;
   /** The counters whose latest writes a damaged store may have lost. The commit point says nothing about those. */
   readonly stale?: { has(counter: string): boolean };
+  readonly selection?: RowSelection | undefined;
 }
 
-export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord> {
+/** In an incremental file, this stands for a counter or an entry that a full export would leave out. */
+interface Removal {
+  readonly name: string;
+  readonly id?: string;
+  readonly removed: true;
+}
+
+type Records = Backup<BackupRecord | Removal>['records'];
+
+export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord | Removal> {
   return {
     cluster: options.cluster ?? [],
     position: snapshot.shared.commitPoint,
@@ -66,9 +77,10 @@ export function* statesUnder(
  * acknowledged: a node learns the outcome after the client does, or never if the leader is lost. But a vote at or below the
  * commit point that isn't the chosen vote has lost, and never counts.
  */
-function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord>['records'] {
+function* recordsOf(snapshot: Snapshot, options: ExportOptions): Records {
   const { commitPoint, acks } = snapshot.shared;
-  const { self, now, isSynchronized } = options;
+  const { self, now, isSynchronized, selection } = options;
+  const only = selection?.only ?? null;
   /** The recent entries of votes that aren't known to be chosen have no rows yet. */
   const unstored: EntryRow[] = [];
   const pointOf = (name: string) => (options.stale?.has(name) ? null : commitPoint);
@@ -86,8 +98,11 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRe
     requests.finish(row, time);
     yield null;
   }
+  for (const names of [only, selection?.next]) if (names) requests.addChangedTo(names);
   let incomplete = 0;
-  for (const [name, { register, pending }] of snapshot.counters()) {
+  for (const [name, { register, pending }] of only
+    ? lookedUp(snapshot, only.counters())
+    : snapshot.counters()) {
     const state = stateOf(name, register);
     const mayLackRows = openVoteOf(name, register) !== null || options.stale?.has(name);
     const rows = mayLackRows ? rowsAbove(state.entries, name, pointOf(name)) : [];
@@ -99,14 +114,26 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRe
     for (const { number, amount } of self === null ? [] : batchesOf(pending))
       if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now);
     const record = recordOf(name, value, state.assignment);
-    yield hasState(record) && !isShadowName(name) ? record : null;
+    yield isShadowName(name) ? null : hasState(record) ? record : only && { name, removed: true };
   }
-  unstored.sort(compareRows);
-  for (const stored of merged(snapshot.entries(), unstored)) {
-    const row = requests.rowOf(stored);
-    yield row !== null && row.expiresAt > acks.horizon ? entryRecordOf(row) : null;
-  }
+  const entryOf = (stored: EntryRow | null) => {
+    const row = stored && requests.rowOf(stored);
+    return row !== null && row.expiresAt > acks.horizon ? entryRecordOf(row) : null;
+  };
+  if (only === null)
+    for (const row of merged(snapshot.entries(), unstored.sort(compareRows))) yield entryOf(row);
+  else for (const key of only.entries()) yield entryOf(snapshot.entry(key)) ?? removedEntry(key);
   return incomplete;
+}
+
+/** Like `Snapshot.counters`, for these names only, and without pending increments. */
+function* lookedUp(snapshot: Snapshot, names: Iterable<string>): Generator<readonly [string, StoredCounter]> {
+  for (const name of names)
+    yield [name, { register: snapshot.register(name) ?? EMPTY_REGISTER, pending: null }];
+}
+
+function removedEntry(key: string): Removal {
+  return { name: key.slice(0, -ID_LENGTH), id: key.slice(-ID_LENGTH), removed: true };
 }
 
 /** The state with all its periods. Ends what the closed time has ended but a clock that shows `now` would not. */

@@ -20,19 +20,24 @@ import {
   Time,
 } from './records.ts';
 
-const FORMAT = 'quorate-backup';
+export const BACKUP_FORMAT = 'quorate-backup';
+/** The format of an incremental file. It has a name of its own, so that no version can mistake one for a whole backup. */
+const INCREMENT_FORMAT = 'quorate-backup-increment';
 /** Raise it when records change, and convert the earlier ones in convert.ts. */
 const VERSION = 5;
 
-const Versioned = z.looseObject({ format: z.literal(FORMAT), version: z.int() });
+const Versioned = z.looseObject({ format: z.enum([BACKUP_FORMAT, INCREMENT_FORMAT]), version: z.int() });
 const Header = z.object({
   createdAt: z.string().default(''),
   consistency: z.string().default(''),
+  source: z.string().default(''),
   cluster: z.array(z.string()).default([]),
   position: z.string().default(''),
   horizon: Time.default(0),
   size: z.int().default(0),
+  previous: z.string().optional(),
 });
+export type Header = z.infer<typeof Header>;
 const Trailer = z.strictObject({
   counters: z.int(),
   entries: z.int().default(0),
@@ -40,29 +45,36 @@ const Trailer = z.strictObject({
   damaged: z.int().default(0),
   sha256: z.string(),
 });
+export type Trailer = Pick<z.infer<typeof Trailer>, 'counters' | 'entries' | 'sha256'>;
 
 export interface Provenance {
   readonly consistency: 'linearizable' | 'local';
   /** The address of a node, or a data directory. */
   readonly source: string;
+  /** Makes it an incremental file: the checksum of the file that it continues. */
+  readonly previous?: string | undefined;
   /** How many times damage has been found so far. Unless it is 0, records may be missing or stale. */
   readonly damaged?: () => number;
 }
 
 /**
- * Yields the file piece by piece, and awaits `nextTurn` between pieces. If the backup throws, there is no trailer, so the
- * output never passes as complete.
+ * Yields the file piece by piece, and returns its trailer. If the backup throws, there is no trailer, so the output never passes
+ * as complete.
+ *
+ * @param nextTurn Is awaited between pieces.
+ * @param rowsPerTurn Returns how many rows to read for the next piece. A piece also ends at BYTES_PER_PAGE.
  */
 export async function* writeBackup(
   { damaged = () => 0, ...provenance }: Provenance,
   { cluster, position, horizon, size, records }: Backup,
   nextTurn: () => Promise<void>,
-): AsyncGenerator<string> {
+  rowsPerTurn = () => EXPORTED_PER_TURN,
+): AsyncGenerator<string, Trailer> {
   const createdAt = new Date().toISOString();
   const hash = createHash('sha256');
   const totals = { counters: 0, entries: 0 };
   let piece = jsonLine({
-    format: FORMAT,
+    format: provenance.previous === undefined ? BACKUP_FORMAT : INCREMENT_FORMAT,
     version: VERSION,
     createdAt,
     ...provenance,
@@ -72,20 +84,23 @@ export async function* writeBackup(
     size,
   });
   let next = records.next();
-  for (let read = 1; next.done !== true; read += 1, next = records.next()) {
+  for (let left = rowsPerTurn(); next.done !== true; next = records.next()) {
     if (next.value !== null) {
       totals[isEntry(next.value) ? 'entries' : 'counters'] += 1;
       piece += jsonLine(next.value);
     }
-    if (read % EXPORTED_PER_TURN !== 0 && piece.length < BYTES_PER_PAGE) continue;
+    left -= 1;
+    if (left > 0 && piece.length < BYTES_PER_PAGE) continue;
     hash.update(piece);
     yield piece;
     piece = '';
     await nextTurn();
+    left = rowsPerTurn();
   }
   const sha256 = hash.update(piece).digest('hex');
   const gaps = { incomplete: next.value || undefined, damaged: damaged() || undefined };
   yield piece + jsonLine({ ...totals, ...gaps, sha256 });
+  return { ...totals, sha256 };
 }
 
 export type Defect = 'not-a-backup' | 'unsupported-version' | 'truncated' | 'corrupt';
@@ -99,6 +114,9 @@ export class InvalidBackup extends Error {
     this.code = code;
   }
 }
+
+const ONLY_CHANGES =
+  'the file has only the changes since the previous one. Name the directory or the bucket that --backup was given instead';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
@@ -170,6 +188,7 @@ export class BackupParser {
     if (this.#lines === 1) {
       this.#version = versionIn(json);
       Object.assign(this.summary, this.#parse(Header, json));
+      if (this.summary.previous !== undefined) throw new InvalidBackup('not-a-backup', ONLY_CHANGES);
     } else if (typeof json !== 'object' || json === null) throw this.#corrupt('expected a JSON object');
     else if ('format' in json) throw this.#corrupt('another backup starts before the trailer of this one');
     else if ('sha256' in json) this.#trailer(json);
@@ -184,7 +203,7 @@ export class BackupParser {
       if (rest.length > 0) this.#line(rest);
       return;
     }
-    const start = `{"format":"${FORMAT}"`;
+    const start = `{"format":"${BACKUP_FORMAT}"`;
     if (this.#lines === 0 && !start.startsWith(rest.toString('latin1', 0, start.length))) this.#line(rest);
     const where =
       this.#lines === 0 && rest.length === 0 ? 'it is empty' : 'it ends without a complete trailer';
@@ -242,6 +261,14 @@ export class BackupParser {
   #corrupt(what: string): InvalidBackup {
     return new InvalidBackup('corrupt', `the backup is corrupt at line ${this.#lines}: ${what}`);
   }
+}
+
+/** Parses the first line of a file. Throws an InvalidBackup. */
+export function headerIn(json: unknown): Header {
+  versionIn(json);
+  const { data, error } = Header.safeParse(json);
+  if (data === undefined) throw new InvalidBackup('corrupt', describeIssue(error));
+  return data;
 }
 
 function versionIn(json: unknown): number {

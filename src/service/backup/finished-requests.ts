@@ -11,6 +11,7 @@ import { applyKeyed } from '../../counter/entries/keys.ts';
 import { type CounterState, valueIn } from '../../counter/state/state.ts';
 import { latestValue, type Value, withoutUnfinished } from '../../counter/value.ts';
 import type { PartReply, Send } from '../api/attempt.ts';
+import type { RowNames } from '../api/execute.ts';
 import { recover } from '../api/recovery.ts';
 
 /**
@@ -57,6 +58,12 @@ export class FinishedRequests {
       done(applied.verdict);
     };
     recover(send, row, () => {});
+  }
+
+  /** Adds the rows that `finish` has changed to `names`. */
+  addChangedTo(names: RowNames): void {
+    for (const counter of this.#values.keys()) names.addCounter(counter);
+    for (const key of this.#entries.keys()) names.addEntry(key);
   }
 
   /** Call `finish` for the counter's rows first. A local export may lack some, and releases what those reserve. */

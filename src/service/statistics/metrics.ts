@@ -98,6 +98,19 @@ export class ScriptMetrics {
   readonly misses = { fetched: 0, 'not-found': 0 };
 }
 
+/** How this node's continuous backups have fared since it started. */
+export interface BackupStats {
+  /** That of the latest snapshot in the archive, as Unix time in milliseconds. Null until one is stored. */
+  readonly time: number | null;
+  /** The seconds since that snapshot or, without one, since the node started. */
+  readonly age: number;
+  /** Why the latest attempt has failed, or null if it hasn't. */
+  readonly error: string | null;
+  readonly failures: number;
+  /** The compressed size of the files that were stored. */
+  readonly bytes: number;
+}
+
 export class Metrics {
   readonly activity = new Activity();
   readonly history = new ActivityHistory();
@@ -124,6 +137,8 @@ export class Metrics {
   damagedData: string | null = null;
   /** The bytes that the store can still use, how many of them are its reserve, and whether it is down to those. */
   space: { readonly available: number; readonly reserve: number; readonly isFull: boolean } | null = null;
+  /** Null without --backup. */
+  backup: BackupStats | null = null;
   /** The files that the node reloads, by their label. Those that it doesn't use are null or false. */
   files: Readonly<Record<string, { readonly isRejected: boolean } | null | false>> = {};
 

@@ -58,6 +58,12 @@ const importBody = {
             type: 'boolean',
             description: 'Replace existing counters and entries.',
           },
+          undoErase: {
+            type: 'boolean',
+            description:
+              "Each entry is a counter's latest erase in the backup, or has the time 0 if there was none. It replaces a later " +
+              'erase, which uncovers the activity in between. This requires cluster version 2.1.',
+          },
           backup: {
             ...TEXT,
             description: 'During a restore: the `backup` that the cluster was created from.',

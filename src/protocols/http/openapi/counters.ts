@@ -378,7 +378,7 @@ const list = {
     503: errorResponse(
       'unavailable',
       'The node cannot list its counters right now.',
-      'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}',
+      'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}, or recreate a lost cluster from its backups with `quorate restore`',
       { headers: ['Retry-After'] },
     ),
   },

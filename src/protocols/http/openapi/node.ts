@@ -357,6 +357,18 @@ const status = {
               'The writes that this node could not commit in the last `seconds`, by cause. `unconfirmed` ones got a 202 or a 520, ' +
               'and `unavailable` ones a 503 for a cause that is not listed. Nodes of version 2.0 omit this field.',
           },
+          backup: {
+            ...object({
+              time: { type: ['string', 'null'], format: 'date-time' },
+              age: { type: 'number' },
+              error: { type: ['string', 'null'] },
+            }),
+            type: ['object', 'null'],
+            description:
+              "Null without `--backup`. `time` is that of the node's latest stored backup, or null if it has stored none since it started. " +
+              '`age` is the seconds since that backup, or since the start. `error` says why the latest attempt failed, if it did. ' +
+              'Nodes of version 2.0 omit this field.',
+          },
           rejectedBy: { ...TEXT, description: 'The member that has rejected this node.' },
           awaitsRepair: {
             type: 'boolean',
@@ -409,7 +421,7 @@ const ready = {
     503: errorResponse(
       'not-ready',
       'The node is not ready, and the body explains why.',
-      'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}',
+      'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}, or recreate a lost cluster from its backups with `quorate restore`',
     ),
   },
 };

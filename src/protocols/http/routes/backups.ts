@@ -6,12 +6,15 @@ import {
   COUNTERS_PER_IMPORT,
   EXPORT_SLOTS,
   MAX_CLOCK_SKEW_MS,
+  MAX_CONCURRENT_LISTS,
   MAX_IMPORT_BODY,
   MAX_WINDOW_MS,
 } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
 import { backupSchema } from '../../../consensus/codec/configuration.ts';
 import { RESTORING } from '../../../consensus/membership/results.ts';
+import { VERSION_2_1 } from '../../../consensus/register/version.ts';
+import { ERASED_ID } from '../../../counter/entries/activity.ts';
 import { tokenOf } from '../../../service/api/audit.ts';
 import type { Result } from '../../../service/api/execute.ts';
 import { OVERLOADED, unavailable } from '../../../service/api/reasons.ts';
@@ -26,6 +29,7 @@ import {
   Time,
 } from '../../../service/backup/records.ts';
 import { type Restored, restoreCounter, restoreEntry } from '../../../service/backup/restore.ts';
+import { undoErase } from '../../../service/backup/undo-erase.ts';
 import { authorizeAdmin } from '../authorization.ts';
 import { badRequest, invalid } from '../errors.ts';
 import { expecting, type JsonFormat, parseObject } from '../json.ts';
@@ -38,6 +42,8 @@ import { gated } from './gated.ts';
 import { RoundRobin } from './round-robin.ts';
 import { inSlot, snapshotTurns, streamSnapshot } from './snapshots.ts';
 import { unavailableResponse } from './values.ts';
+
+const CONCURRENT_UNDOS = MAX_CONCURRENT_LISTS / 4;
 
 const CONSISTENCY = choice(
   'consistency',
@@ -72,6 +78,7 @@ const Import = z
     entries: arrayOfAtMost(COUNTERS_PER_IMPORT, EntryRecord).optional(),
     horizon: Time.optional(),
     overwrite: z.boolean().default(false),
+    undoErase: z.boolean().default(false),
     backup: backupSchema.optional(),
     complete: z.literal(true).optional(),
   })
@@ -79,7 +86,12 @@ const Import = z
     ({ counters, entries, horizon, complete }) => (counters ?? entries ?? horizon ?? complete) !== undefined,
     'counters, entries or horizon is required',
   )
-  .refine(({ backup, complete }) => backup !== undefined || !complete, 'complete requires backup');
+  .refine(({ backup, complete }) => backup !== undefined || !complete, 'complete requires backup')
+  .refine(
+    ({ undoErase, entries = [] }) =>
+      !undoErase || entries.every(({ id, activity }) => id === ERASED_ID && activity),
+    'undoErase requires that every entry is an erase',
+  );
 type Import = z.infer<typeof Import>;
 
 const FORMAT: JsonFormat = {
@@ -107,6 +119,8 @@ function parseImport(body: Buffer, service: NodeService): Import {
     entries.map(({ name, id }) => `${id} of ${name}`),
   );
   checkHorizon(request, service);
+  if (request.undoErase && service.clusterVersion < VERSION_2_1)
+    throw badRequest('undoErase: it requires cluster version 2.1; nothing was changed');
   return request;
 }
 
@@ -158,7 +172,9 @@ async function importRecords(api: Api, request: Import): Promise<HttpResponse> {
   const ofCounters = await Promise.all(
     (counters ?? []).map((record) => restoreCounter(api, record, ifExists)),
   );
-  const ofEntries = await Promise.all((entries ?? []).map((record) => restoreEntry(api, record, overwrite)));
+  const ofEntries = await (request.undoErase
+    ? undoErases(api, entries ?? [])
+    : Promise.all((entries ?? []).map((record) => restoreEntry(api, record, overwrite))));
   const lists = {
     ...(counters && { counters: ofCounters.map(withoutReason) }),
     ...(entries && { entries: ofEntries.map(withoutReason) }),
@@ -169,6 +185,16 @@ async function importRecords(api: Api, request: Import): Promise<HttpResponse> {
   const unstored = complete ? await api.service.completeRestore() : null;
   if (unstored !== null) return unavailableResponse(unstored, {});
   return { status: 200, headers: {}, text: results.map(jsonLine).join(''), json: lists };
+}
+
+/** Each one is a listing, so they run in small groups that leave most of a node's listings to its clients. */
+async function undoErases(api: Api, records: readonly EntryRecord[]): Promise<Restored[]> {
+  const results: Restored[] = [];
+  for (let at = 0; at < records.length; at += CONCURRENT_UNDOS)
+    results.push(
+      ...(await Promise.all(records.slice(at, at + CONCURRENT_UNDOS).map((one) => undoErase(api, one)))),
+    );
+  return results;
 }
 
 function withoutReason({ reason: _, isDiskFull: __, ...result }: Restored) {

@@ -4,7 +4,7 @@ import { ENTRIES_PER_LIST, GRANT_RETENTION_MS } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
 import { MAX_ENTRY_KEY_BYTES } from '../../../consensus/store/store.ts';
 import { creditsLeft, type Grant, takenFrom, unusedIn } from '../../../counter/accounts/credits.ts';
-import { positionOf } from '../../../counter/entries/activity.ts';
+import { NEVER_ERASED, positionOf } from '../../../counter/entries/activity.ts';
 import type { ActivityEntry, GrantEntry } from '../../../counter/entries/entry.ts';
 import { expiryJson } from '../../../counter/ops/grant.ts';
 import type { EntryList, EntryRange } from '../../../service/api/entry-lists.ts';
@@ -59,7 +59,9 @@ function listing(
     if (erased !== null && erased.type !== 'entries') return failureResponse(app.service.self, erased);
     const page = {
       ...found,
-      erase: erased?.entries.find((one) => one.type === 'activity'),
+      erase: erased?.entries
+        .filter((one) => one.type === 'activity')
+        .find(({ time }) => time !== NEVER_ERASED),
       isFirst: after === '',
     };
     const json = { name, ...present(page) };

@@ -29,6 +29,7 @@ export function metricsOf(service: NodeService, metrics: Metrics): readonly Metr
     fileMetric(metrics),
     ...replicationMetrics(stats),
     ...storeMetrics(stats, metrics),
+    ...backupMetrics(metrics),
     ...processMetrics(metrics),
   ];
 }
@@ -347,6 +348,27 @@ function storeMetrics(
       space?.reserve ?? [],
     ),
     gauge('quorate_disk_full', 'Whether the node is down to its disk reserve.', space?.isFull ? 1 : 0),
+  ];
+}
+
+/** Without --backup, these have no samples, so that their alerts never fire for such a node. */
+function backupMetrics({ backup }: Metrics): readonly Metric[] {
+  return [
+    gauge(
+      'quorate_backup_age_seconds',
+      "Time since the node's latest stored backup or, without one, since it started.",
+      backup?.age ?? [],
+    ),
+    counter(
+      'quorate_backup_failures_total',
+      'Total number of failed attempts to store a backup.',
+      backup?.failures ?? [],
+    ),
+    counter(
+      'quorate_backup_bytes_total',
+      'Total size of the stored backup files, in bytes.',
+      backup?.bytes ?? [],
+    ),
   ];
 }
 

@@ -57,7 +57,7 @@ export const statusRoutes: readonly Route[] = [
 /** The node's status. Counts are cumulative since it started. */
 export function statusOf(
   service: NodeService,
-  { http, redis, grpc, flushTimes, journalBytes, disk, space, policies, files, damagedData }: Metrics,
+  { http, redis, grpc, flushTimes, journalBytes, disk, space, policies, files, damagedData, backup }: Metrics,
 ) {
   const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis) + of(grpc);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
@@ -84,6 +84,12 @@ export function statusOf(
     rejectedBy,
     awaitsRepair,
     damagedData: damagedData ?? undefined,
+    backup: backup && {
+      time: backup.time === null ? null : new Date(backup.time).toISOString(),
+      /** In seconds. */
+      age: backup.age,
+      error: backup.error,
+    },
     ...service.configuration(),
     ...service.stats(),
     clock: service.clockStatus(),

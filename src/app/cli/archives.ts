@@ -1,0 +1,154 @@
+/** `quorate backups`, and how all commands choose among the clusters in an archive. */
+import * as z from 'zod';
+import { ago, bytes, count, plural } from '../../../dashboard/format.ts';
+import { quote } from '../../base/observe/quote.ts';
+import { type Archive, type Chain, hasFullFile, lastOf } from '../../service/backup/archive/archive.ts';
+import { type ClusterBackups, clustersIn } from '../../service/backup/archive/catalog.ts';
+import type { Verdict } from '../../service/backup/archive/chain.ts';
+import { openArchive } from '../../service/backup/archive/open.ts';
+import { EXIT_CODES } from './exit.ts';
+import { formatTime, ProgressLine, table } from './output.ts';
+
+/** The flags that select a moment of an archive. */
+export interface Moment {
+  readonly at?: string;
+  readonly cluster?: string;
+}
+
+/** People think of a restore in minutes, so the seconds are optional. The offset is not, because machines differ in their zones. */
+const TIME = z.union([z.iso.datetime({ offset: true }), z.iso.datetime({ offset: true, precision: -1 })]);
+
+/** `--at` as Unix time in milliseconds, or Infinity without it. */
+export function parseMoment({ at }: Moment): number {
+  if (at === undefined) return Infinity;
+  if (TIME.safeParse(at).success) return Date.parse(at);
+  throw new Error(`--at must be a time with an offset, such as 2027-02-01T09:30:00Z; got ${quote(at)}`);
+}
+
+/** Rejects if the archive has no backups of the cluster `id` or, without an ID, of any cluster. */
+async function findClusters(archive: Archive, id: string | undefined): Promise<ClusterBackups[]> {
+  const all = await clustersIn(archive);
+  const found = all.filter((cluster) => id === undefined || cluster.hasId(id));
+  if (found.length > 0) return found;
+  throw new Error(
+    all.length === 0
+      ? 'it has no backups. Pass the location exactly as the nodes have it in --backup'
+      : `it has no backups of the cluster ${quote(id ?? '')}, only of ${all.map((one) => one.id).join(', ')}`,
+  );
+}
+
+/**
+ * The only cluster that has a backup at or before `at`. It never chooses between several: after a total loss, an orchestrator
+ * may have created an empty cluster, whose backups are then the latest.
+ */
+export async function chooseCluster(
+  archive: Archive,
+  id: string | undefined,
+  at: number,
+): Promise<ClusterBackups> {
+  const all = await findClusters(archive, id);
+  const [first, ...others] = all.filter(({ earliest }) => earliest <= at);
+  if (first === undefined)
+    throw new Error(`it has no backup that old. The earliest is from ${formatTime(all[0]?.earliest ?? 0)}`);
+  if (others.length === 0) return first;
+  const choices = [];
+  for (const cluster of [first, ...others]) {
+    const latest = await cluster.momentAt(at);
+    const [{ time }, header] = [lastOf(latest), await cluster.headerOf(latest)];
+    const size = header === null ? 'damaged' : `about ${plural(header.size, 'record')}`;
+    choices.push(['', `--cluster ${cluster.id}`, `${formatTime(time)}, ${ago(time)} ago`, size]);
+  }
+  throw new Error(`it has backups of ${choices.length} clusters. Choose one of them:\n${table(choices)}`);
+}
+
+export interface BackupsOptions extends Pick<Moment, 'cluster'> {
+  readonly verify?: true;
+  readonly json?: true;
+}
+
+/** Lists what can be restored. Resolves with the exit code, which says whether any chain is damaged. */
+export async function listBackups(location: string, options: BackupsOptions): Promise<number> {
+  const archive = await openArchive(location);
+  const progress = new ProgressLine();
+  const clusters = [];
+  try {
+    const found = await findClusters(archive, options.cluster).catch((cause: Error) => {
+      throw cause.message.startsWith('s3://') ? cause : new Error(location, { cause });
+    });
+    const total = sizeOf(found.flatMap(({ chains }) => chains));
+    let read = 0;
+    const onFile = ({ size }: { readonly size: number }) => {
+      read += size;
+      progress.show(`verified ${bytes(read)} of ${bytes(total)}`, read / total);
+    };
+    for (const cluster of found)
+      clusters.push(
+        await reportOf(cluster, (chain) => (options.verify ? cluster.verify(chain, onFile) : byNames(chain))),
+      );
+  } finally {
+    progress.end();
+    archive.close();
+  }
+  const isIntact = clusters.every(({ chains }) => chains.every(({ damage }) => damage === null));
+  const conclusion = !options.verify
+    ? 'The files were only listed. To read them all and check their checksums, add --verify.'
+    : isIntact
+      ? 'All files are intact.'
+      : 'Some files are damaged or missing. The table shows only the times that are still usable.';
+  console.log(
+    options.json
+      ? JSON.stringify({ verified: options.verify === true, clusters })
+      : [...clusters.map(formatCluster), conclusion].join('\n\n'),
+  );
+  return isIntact ? 0 : EXIT_CODES.damaged;
+}
+
+function sizeOf(chains: readonly Chain[]): number {
+  return chains.flatMap(({ files }) => files).reduce((sum, { size }) => sum + size, 0);
+}
+
+/** What the names of a chain's files reveal. */
+function byNames(chain: Chain): Verdict {
+  if (hasFullFile(chain)) return { intact: chain.files.length, damage: null };
+  return { intact: 0, damage: `the file before ${chain.files[0]?.path} is missing` };
+}
+
+/** A cluster in the output of `--json`. `from` and `to` are the first and the last usable time, or null if none is. */
+async function reportOf(cluster: ClusterBackups, judge: (chain: Chain) => Verdict | Promise<Verdict>) {
+  const chains = [];
+  for (const chain of cluster.chains.toSorted((a, b) => a.start - b.start)) {
+    const { intact, damage } = await judge(chain);
+    const last = chain.files[intact - 1];
+    chains.push({
+      node: (await cluster.headerOf(chain))?.source ?? null,
+      store: chain.store,
+      from: last === undefined ? null : formatTime(chain.start),
+      to: last === undefined ? null : formatTime(last.time),
+      files: chain.files.length,
+      bytes: sizeOf([chain]),
+      damage,
+    });
+  }
+  const times = chains.flatMap(({ from, to }) => [from ?? [], to ?? []].flat()).sort();
+  const records = (await cluster.headerOf(await cluster.momentAt(Infinity)))?.size ?? null;
+  return { id: cluster.id, from: times[0] ?? null, to: times.at(-1) ?? null, records, chains };
+}
+
+function formatCluster({ id, from, to, records, chains }: Awaited<ReturnType<typeof reportOf>>): string {
+  const size = records === null ? '' : ` It has about ${plural(records, 'record')}.`;
+  const rows = chains.map((chain) => [
+    chain.node ?? chain.store,
+    chain.from ?? '–',
+    chain.to ?? '–',
+    count(chain.files),
+    bytes(chain.bytes),
+  ]);
+  return [
+    to === null
+      ? `Cluster ${id} has no usable backup.`
+      : `Cluster ${id} has backups from ${from} to ${to}, which was ${ago(Date.parse(to))} ago.${size}`,
+    '',
+    table([['NODE', 'FROM', 'TO', 'FILES', 'SIZE'], ...rows]),
+    ...chains.flatMap(({ damage }) => (damage === null ? [] : `Damaged: ${damage}`)),
+  ].join('\n');
+}

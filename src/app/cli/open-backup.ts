@@ -1,0 +1,227 @@
+/** Opens the backup that a command names: a file, a pipe, or a moment in an archive. */
+import { randomUUID } from 'node:crypto';
+import { type FileHandle, open, stat, unlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { ago } from '../../../dashboard/format.ts';
+import { explain } from '../../base/observe/explain.ts';
+import { quote } from '../../base/observe/quote.ts';
+import { lastOf } from '../../service/backup/archive/archive.ts';
+import { mergedChain } from '../../service/backup/archive/chain.ts';
+import { openArchive } from '../../service/backup/archive/open.ts';
+import type { OnInvalid } from '../../service/backup/convert.ts';
+import { BackupParser, InvalidBackup } from '../../service/backup/file.ts';
+import { type BackupRecord, isEntry } from '../../service/backup/records.ts';
+import { bucketIn } from '../../service/settings.ts';
+import { chooseCluster, type Moment, parseMoment } from './archives.ts';
+import { formatRecords, formatTime, ProgressLine } from './output.ts';
+
+/** The flags that select a moment of an archive, and some of a backup's counters. */
+export interface BackupSelection extends Moment {
+  readonly counter?: readonly string[];
+  readonly prefix?: readonly string[];
+}
+
+export type Summary = BackupParser['summary'];
+
+export interface OpenBackup {
+  /** For messages. */
+  readonly path: string;
+  /** Its counts are those of the selected records. */
+  readonly summary: Summary;
+  /** Set if it is from an archive: the `--at` that selects it again. */
+  readonly moment?: string;
+  /** Reads the selected records again from the start. */
+  records(onInvalid?: OnInvalid): AsyncIterableIterator<BackupRecord>;
+}
+
+/** Called for each selected record while the backup is verified. */
+type OnRecord = (record: BackupRecord) => void;
+type Chunks = AsyncIterable<Buffer>;
+
+const CHUNK_BYTES = 65_536;
+
+/**
+ * Reads the whole backup once, and keeps it open in `files`. `-` is stdin. Rejects if the backup is damaged, or if the
+ * selection has no counter.
+ */
+export async function openVerified(
+  path: string,
+  files: AsyncDisposableStack,
+  selection: BackupSelection = {},
+  onRecord: OnRecord = () => {},
+): Promise<OpenBackup> {
+  const isArchive = bucketIn(path) !== null || (await stat(path).catch(() => null))?.isDirectory() === true;
+  const name = path === '-' ? 'stdin' : path;
+  const filter = new Filter(selection, onRecord);
+  try {
+    const opened = await (isArchive ? openMoment : openFile)(path, files, filter, selection);
+    filter.expectCounters(opened.summary, opened.moment);
+    const records = (onInvalid?: OnInvalid) => filter.records(opened.chunks(), onInvalid);
+    return { path: name, ...opened, records };
+  } catch (error) {
+    const reason = explain(error);
+    // The errors of a bucket already start with its name.
+    const text = reason.startsWith('s3://') ? reason : `${name}: ${reason}`;
+    throw new Error(
+      `${text}${text.includes('\n') ? '\n' : text.endsWith('.') ? ' ' : '. '}Nothing was changed.`,
+    );
+  }
+}
+
+export function warnIfDamaged({ path, summary }: OpenBackup): void {
+  if (summary.damaged > 0)
+    console.error(`Warning: ${path} is from a damaged node, and lacks what could not be read.`);
+}
+
+/** When the backup was taken, in RFC 3339. Null if it doesn't say. */
+export function timeOf({ moment, summary }: OpenBackup): string | null {
+  return moment ?? (Number.isNaN(Date.parse(summary.createdAt)) ? null : summary.createdAt);
+}
+
+/** Says how old the backup is, because everything since is missing from it. */
+export function printAge(backup: OpenBackup): void {
+  const time = timeOf(backup);
+  if (time === null) return;
+  const when = `${formatTime(Date.parse(time))}, ${ago(Date.parse(time))} ago`;
+  console.error(
+    backup.summary.consistency === 'local'
+      ? `It was exported at ${when}, from one node's data, which may be older.`
+      : `It is the state as of ${when}.`,
+  );
+}
+
+/** Applies `--counter` and `--prefix`. A counter is always selected together with its entries. */
+class Filter {
+  readonly #names: ReadonlySet<string>;
+  readonly #prefixes: readonly string[];
+  readonly #missing: Set<string>;
+  readonly #onRecord: OnRecord;
+
+  constructor({ counter = [], prefix = [] }: BackupSelection, onRecord: OnRecord) {
+    this.#names = new Set(counter);
+    this.#missing = new Set(counter);
+    this.#prefixes = prefix;
+    this.#onRecord = onRecord;
+  }
+
+  get #selectsAll(): boolean {
+    return this.#names.size + this.#prefixes.length === 0;
+  }
+
+  readonly has = (name: string): boolean =>
+    this.#selectsAll || this.#names.has(name) || this.#prefixes.some((prefix) => name.startsWith(prefix));
+
+  async *records(chunks: Chunks, onInvalid?: OnInvalid): AsyncGenerator<BackupRecord> {
+    const parser = new BackupParser(
+      onInvalid && ((name, reason) => this.has(name) && onInvalid(name, reason)),
+    );
+    for await (const record of parser.records(chunks)) if (this.has(record.name)) yield record;
+  }
+
+  async verify(chunks: Chunks): Promise<Summary> {
+    const [parser, progress] = [new BackupParser(), new ProgressLine()];
+    const selected = { counters: 0, entries: 0 };
+    async function* shown() {
+      const { summary } = parser;
+      for await (const chunk of chunks) {
+        const share = (summary.counters + summary.entries) / Math.max(1, summary.size);
+        progress.show(`verified ${formatRecords(summary)}`, Math.min(1, share));
+        yield chunk;
+      }
+    }
+    try {
+      for await (const record of parser.records(shown())) {
+        if (!this.has(record.name)) continue;
+        selected[isEntry(record) ? 'entries' : 'counters'] += 1;
+        if (!isEntry(record)) this.#missing.delete(record.name);
+        this.#onRecord(record);
+      }
+    } finally {
+      progress.end();
+    }
+    return { ...parser.summary, ...selected };
+  }
+
+  /** Call this after `verify`. A mistyped name, or a moment after an erase, must not pass for a successful import. */
+  expectCounters({ counters }: Summary, moment: string | undefined): void {
+    const backup = moment === undefined ? 'the backup' : `the backup of ${moment}`;
+    if (counters === 0 && !this.#selectsAll) {
+      const advice =
+        moment === undefined ? '' : '. If it was deleted by then, pass an earlier time with --at';
+      throw new Error(`${backup} has no such counter${advice}`);
+    }
+    for (const name of this.#missing) console.error(`Warning: ${backup} has no counter ${quote(name)}.`);
+  }
+}
+
+type Opened = Pick<OpenBackup, 'summary' | 'moment'> & { readonly chunks: () => Chunks };
+
+/** Merges a chain on the fly, each time that it is read, so it needs no space for a copy. */
+async function openMoment(
+  location: string,
+  files: AsyncDisposableStack,
+  filter: Filter,
+  selection: Moment,
+): Promise<Opened> {
+  const at = parseMoment(selection);
+  const archive = files.adopt(await openArchive(location), (one) => one.close());
+  const cluster = await chooseCluster(archive, selection.cluster, at);
+  const chain = await cluster.momentAt(at);
+  const chunks = () => mergedChain(archive, chain, filter.has);
+  const moment = formatTime(lastOf(chain).time);
+  try {
+    return { chunks, moment, summary: await filter.verify(chunks()) };
+  } catch (error) {
+    if (!(error instanceof InvalidBackup)) throw error;
+    // The merged backup can fail before the damaged file has shown its checksum.
+    const { damage, intact } = await cluster.verify(chain);
+    if (intact >= chain.files.length) throw error;
+    const usable = await cluster.lastUsable(at);
+    const advice =
+      usable === null
+        ? 'No earlier time is usable either'
+        : `The last usable time is ${formatTime(usable)}. To use it, add: --at ${formatTime(usable)}`;
+    throw new Error(`the backup of ${moment} is not usable, because ${damage}.\n${advice}`);
+  }
+}
+
+/** A pipe cannot be read again, so it is copied to a temporary file on the way. */
+async function openFile(
+  path: string,
+  files: AsyncDisposableStack,
+  filter: Filter,
+  { at }: Moment,
+): Promise<Opened> {
+  // Opening /dev/stdin fails if it is a socket.
+  const file = path === '-' || path === '/dev/stdin' ? null : files.use(await open(path));
+  if (at !== undefined)
+    throw new Error('a file has only one moment, so --at needs the location that --backup was given');
+  if (file !== null && (await file.stat()).isFile())
+    return { chunks: () => chunksOf(file), summary: await filter.verify(chunksOf(file)) };
+  const temporary = join(tmpdir(), `quorate-import-${randomUUID()}`);
+  const copy = files.use(
+    await open(temporary, 'wx+', 0o600).catch((cause: unknown) => {
+      throw new Error('reading a pipe needs a temporary file; set TMPDIR to a writable directory', { cause });
+    }),
+  );
+  // Unlinking it now frees the space no matter how the process exits.
+  await unlink(temporary);
+  async function* copied() {
+    for await (const chunk of file?.createReadStream({ autoClose: false }) ?? process.stdin) {
+      await copy.appendFile(chunk);
+      yield chunk;
+    }
+  }
+  return { chunks: () => chunksOf(copy), summary: await filter.verify(copied()) };
+}
+
+/** Not a stream, because one that isn't read to its end keeps the file from closing. */
+async function* chunksOf(file: FileHandle): AsyncGenerator<Buffer> {
+  for (let position = 0; ; ) {
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.allocUnsafe(CHUNK_BYTES), position });
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}

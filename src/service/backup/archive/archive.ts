@@ -1,0 +1,111 @@
+/**
+ * An archive is where continuous backups are kept: a directory, or a prefix in a bucket (docs/backup.md, "The archive").
+ *
+ * Each node writes only to the folder that is named after its store. That folder has one folder for each chain, which is a
+ * full file followed by incremental ones. A file is named after the time of its snapshot, and a chain after its full file:
+ *
+ *     STORE-ID/20270104T120000.000Z/20270104T120000.000Z.ndjson.gz
+ *     STORE-ID/20270104T120000.000Z/20270104T120100.000Z.ndjson.gz
+ */
+import type { Readable } from 'node:stream';
+
+/** What a folder contains, in no particular order. Names have no slash, and sizes are in bytes. */
+export interface FolderContents {
+  readonly folders: readonly string[];
+  readonly files: readonly { readonly name: string; readonly size: number }[];
+}
+
+/**
+ * Files never change, and appear whole or not at all. Paths are relative to the location. A method rejects once the storage
+ * has been silent for too long, and its error never contains a credential.
+ */
+export interface Archive {
+  /** Rejects if the location is wrong. Only a node calls it, because it creates a directory that is missing. */
+  prepare(): Promise<void>;
+  /** `folder` is empty for the top level, and otherwise ends with a slash. One that doesn't exist is empty. */
+  list(folder: string): Promise<FolderContents>;
+  /** Resolves once the file is durable. If `content` fails, no file appears. */
+  put(path: string, content: Readable): Promise<void>;
+  /** Resolves with up to `length` bytes from the offset `start`, which must be within the file. */
+  read(path: string, start: number, length: number): Promise<Uint8Array>;
+  /** Succeeds if the file doesn't exist. */
+  delete(path: string): Promise<void>;
+  /** Closes the connections. */
+  close(): void;
+}
+
+export interface ArchivedFile {
+  readonly path: string;
+  /** Of its snapshot, as Unix time in milliseconds. */
+  readonly time: number;
+  /** In bytes. */
+  readonly size: number;
+}
+
+export interface Chain {
+  /** The ID of the store whose node wrote it. */
+  readonly store: string;
+  /** The time of its full file. */
+  readonly start: number;
+  /** Oldest first. Files may be missing, even the full one. */
+  readonly files: readonly ArchivedFile[];
+}
+
+const EXTENSION = '.ndjson.gz';
+const STORE_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+const STAMP = /^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)$/;
+
+/** The basic format of ISO 8601, which sorts like the time, and is a valid file name everywhere. */
+function stampOf(time: number): string {
+  return new Date(time).toISOString().replaceAll(/[-:]/g, '');
+}
+
+/** NaN unless `name` is a stamp. */
+function timeIn(name: string): number {
+  return STAMP.test(name) ? Date.parse(name.replace(STAMP, '$1-$2-$3:$4:$5')) : Number.NaN;
+}
+
+function folderOf({ store, start }: Omit<Chain, 'files'>): string {
+  return `${store}/${stampOf(start)}/`;
+}
+
+/** The path of the file with the snapshot of `time`. */
+export function pathOf(chain: Omit<Chain, 'files'>, time: number): string {
+  return `${folderOf(chain)}${stampOf(time)}${EXTENSION}`;
+}
+
+/** The IDs of the stores that have a folder. Like the functions below, it ignores whatever Quorate didn't write. */
+export async function storesIn(archive: Archive): Promise<string[]> {
+  return (await archive.list('')).folders.filter((name) => STORE_ID.test(name)).sort();
+}
+
+/** The store's chains that have any files, oldest first. */
+export async function chainsOf(archive: Archive, store: string): Promise<Chain[]> {
+  const starts = (await archive.list(`${store}/`)).folders.map(timeIn).filter(Number.isFinite);
+  const chains: Chain[] = [];
+  for (const start of starts.sort((a, b) => a - b))
+    chains.push({ store, start, files: await filesOf(archive, { store, start }) });
+  return chains.filter(({ files }) => files.length > 0);
+}
+
+export async function filesOf(archive: Archive, chain: Omit<Chain, 'files'>): Promise<ArchivedFile[]> {
+  const { files } = await archive.list(folderOf(chain));
+  return files
+    .filter(({ name }) => name.endsWith(EXTENSION))
+    .map(({ name, size }) => ({
+      path: folderOf(chain) + name,
+      time: timeIn(name.slice(0, -EXTENSION.length)),
+      size,
+    }))
+    .filter(({ time }) => Number.isFinite(time))
+    .sort((a, b) => a.time - b.time);
+}
+
+export function hasFullFile({ start, files }: Chain): boolean {
+  return files[0]?.time === start;
+}
+
+/** The latest file of a chain that has any. */
+export function lastOf({ files }: Chain): ArchivedFile {
+  return files.at(-1) as ArchivedFile;
+}

@@ -1,0 +1,141 @@
+/** An archive in a directory, which is usually mounted from another machine. */
+import { constants } from 'node:fs';
+import { access, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import type { Readable } from 'node:stream';
+import { syncDirectory } from '../../../consensus/store/directory.ts';
+import { Watchdog } from '../../../consensus/store/watchdog.ts';
+import type { Archive, FolderContents } from './archive.ts';
+
+/** An operation that takes longer than this fails. */
+const TIMEOUT_MS = 20_000;
+/** A file is flushed in steps of this size. One large flush could time out, or delay the journal's if they share a disk. */
+const BYTES_PER_FLUSH = 4_194_304;
+/** The file in a store's folder that is being written. The name is fixed, so the next file replaces what a crash has left. */
+const PART = 'upload.part';
+/** The location itself is private if a node has created it. Otherwise, the umask decides whether a group shares the files. */
+const MODES = { location: 0o700, folder: 0o770, file: 0o660 };
+
+export class DirectoryArchive implements Archive {
+  readonly #root: string;
+  readonly #watchdog: Watchdog;
+  /** Settles once the last operation has really ended, even if it has timed out before. */
+  #idle: Promise<unknown> = Promise.resolve();
+  /** Set from a timeout until that operation ends. */
+  #hang: Error | null = null;
+
+  constructor(directory: string, timeoutMs = TIMEOUT_MS) {
+    this.#root = resolve(directory);
+    this.#watchdog = new Watchdog(timeoutMs, () => {
+      this.#hang ??= new Error(`${this.#root} has not responded for ${timeoutMs / 1_000} s`);
+      return this.#hang;
+    });
+  }
+
+  /** It doesn't create the parent too, because a missing one is more likely a typo, or a file system that isn't mounted. */
+  prepare(): Promise<void> {
+    return this.#run(async () => {
+      await mkdir(this.#root, MODES.location).then(
+        () => syncDirectory(dirname(this.#root)),
+        unless('EEXIST'),
+      );
+      await access(`${this.#root}/.`, constants.R_OK | constants.W_OK);
+    });
+  }
+
+  async list(folder: string): Promise<FolderContents> {
+    const directory = join(this.#root, folder);
+    const reading = this.#run(() => readdir(directory, { withFileTypes: true }));
+    const found = (await (folder === '' ? reading : reading.catch(unless('ENOENT')))) ?? [];
+    const files = [];
+    for (const { name } of found.filter((one) => one.isFile())) {
+      // Its node may have just pruned or renamed it.
+      const stats = await this.#run(() => stat(join(directory, name))).catch(unless('ENOENT'));
+      if (stats !== undefined) files.push({ name, size: stats.size });
+    }
+    return { folders: found.filter((one) => one.isDirectory()).map(({ name }) => name), files };
+  }
+
+  async put(path: string, content: Readable): Promise<void> {
+    const target = join(this.#root, path);
+    const [chain, store] = [dirname(target), dirname(dirname(target))];
+    const part = join(store, PART);
+    try {
+      await this.#createFolder(store);
+      await this.#write(part, content);
+      await this.#createFolder(chain);
+      await this.#run(() => rename(part, target).then(() => syncDirectory(chain)));
+    } catch (error) {
+      // On a full disk, this frees the space for the next attempt.
+      await this.#run(() => rm(part, { force: true })).catch(() => {});
+      throw error;
+    }
+  }
+
+  read(path: string, position: number, length: number): Promise<Uint8Array> {
+    return this.#run(async () => {
+      const file = await open(join(this.#root, path));
+      const { buffer, bytesRead } = await file
+        .read({ buffer: Buffer.allocUnsafe(length), position })
+        .finally(() => file.close());
+      return buffer.subarray(0, bytesRead);
+    });
+  }
+
+  /** Also deletes the folder of the chain once it is empty. */
+  delete(path: string): Promise<void> {
+    const file = join(this.#root, path);
+    return this.#run(async () => {
+      await rm(file, { force: true });
+      await rmdir(dirname(file)).catch(() => {});
+    });
+  }
+
+  close(): void {
+    this.#watchdog.stop();
+  }
+
+  #createFolder(folder: string): Promise<void> {
+    return this.#run(() =>
+      mkdir(folder, MODES.folder).then(() => syncDirectory(dirname(folder)), unless('EEXIST')),
+    );
+  }
+
+  async #write(path: string, content: AsyncIterable<Buffer>): Promise<void> {
+    const file = await this.#run(() => open(path, 'w', MODES.file));
+    try {
+      let unflushed = 0;
+      for await (const chunk of content) {
+        await this.#run(() => file.appendFile(chunk));
+        unflushed += chunk.length;
+        if (unflushed < BYTES_PER_FLUSH) continue;
+        unflushed = 0;
+        await this.#run(() => file.datasync());
+      }
+      await this.#run(() => file.sync());
+    } finally {
+      this.#idle = this.#idle.then(() => file.close()).catch(() => {});
+    }
+  }
+
+  /**
+   * Runs one operation at a time, and none while an earlier one hangs. A mount whose server is gone blocks a thread for each
+   * call, and the journal needs the same four threads of Node.js for its flushes.
+   */
+  #run<T>(operation: () => Promise<T>): Promise<T> {
+    if (this.#hang !== null) return Promise.reject(this.#hang);
+    const result = this.#idle.then(operation);
+    const recover = () => {
+      this.#hang = null;
+    };
+    this.#idle = result.then(recover, recover);
+    return this.#watchdog.guard(result);
+  }
+}
+
+/** A handler that ignores the errors with this code, and rethrows all others. */
+function unless(code: string) {
+  return (error: NodeJS.ErrnoException): undefined => {
+    if (error.code !== code) throw error;
+  };
+}
