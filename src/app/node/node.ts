@@ -169,9 +169,7 @@ export async function startNode(
     left: left.promise,
     async stop() {
       log('info', 'stopping');
-      tokenFile?.close();
-      policyFile?.close();
-      backup?.stop();
+      for (const task of [tokenFile, policyFile, backup]) task?.close();
       await service.announceStop();
       const cut = await servers.stop(SHUTDOWN_TIMEOUT_MS);
       await service.node.stop();

@@ -101,7 +101,7 @@ export class ContinuousBackup implements BackupStats {
     if (this.#isTakingSnapshot) this.#nextChanges.record(write, horizon);
   }
 
-  /** Writes files until `stop` is called. It never rejects: failures are logged, and reported in `error`. */
+  /** Writes files until `close` is called. It never rejects: failures are logged, and reported in `error`. */
   async run(node: Source): Promise<void> {
     const { archive, interval } = this.#options;
     const { service } = node;
@@ -125,7 +125,7 @@ export class ContinuousBackup implements BackupStats {
   }
 
   /** Abandons the file that is being written. It doesn't wait for the archive, which may hang. */
-  stop(): void {
+  close(): void {
     this.#stopping.abort();
     this.#options.archive.close();
   }
