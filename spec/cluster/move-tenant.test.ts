@@ -17,9 +17,8 @@ async function scriptsAfter(page: string, heading: string) {
   return [...rest.matchAll(/```sh\n(.*?)```/gs)].map(([, block]) => block);
 }
 
-const [exporting, importing] = await scriptsAfter('scaling.md', 'Move a tenant');
-const [converting] = await scriptsAfter('backup.md', 'Edit or convert a backup');
-const RECIPE = [`PATH="${ROOT}/bin:$PATH"`, exporting, converting, importing].join('\n');
+const [moving] = await scriptsAfter('scaling.md', 'Move a tenant');
+const RECIPE = [`PATH="${ROOT}/bin:$PATH"`, moving].join('\n');
 
 toleratePauses();
 

@@ -5,7 +5,7 @@ import { type BackupRecord, isEntry } from '../../service/backup/records.ts';
 import type { OpenBackup } from './open-backup.ts';
 import { formatCounters } from './output.ts';
 
-export interface Advance {
+export interface PrefixAdvance {
   readonly prefix: string;
   /** Positive. */
   readonly amount: bigint;
@@ -14,9 +14,9 @@ export interface Advance {
 /** Counts the counters that each prefix selects in one backup, and adds to their values. */
 export class Advances {
   /** The largest amount first. If several prefixes select a counter, that is the one that satisfies them all. */
-  readonly #advances: readonly (Advance & { counters: number })[];
+  readonly #advances: readonly (PrefixAdvance & { counters: number })[];
 
-  constructor(advances: readonly Advance[]) {
+  constructor(advances: readonly PrefixAdvance[]) {
     this.#advances = advances
       .map((one) => ({ ...one, counters: 0 }))
       .sort((a, b) => Number(b.amount - a.amount));

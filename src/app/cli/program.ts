@@ -20,7 +20,7 @@ import {
   storeArgument,
   tlsCaOption,
 } from '../../service/settings.ts';
-import type { Advance } from './advance.ts';
+import type { PrefixAdvance } from './advance.ts';
 import type { BackupsOptions } from './archives.ts';
 import type { CheckOptions } from './check.ts';
 import { reportUsageError } from './exit.ts';
@@ -587,7 +587,7 @@ const CLUSTER_OPTION = [
   'the cluster to use, if the location has backups of several',
 ] as const;
 
-function parseAdvance(text: string, previous: Advance[] = []): Advance[] {
+function parseAdvance(text: string, previous: PrefixAdvance[] = []): PrefixAdvance[] {
   const [, prefix, amount] = /^(.+)=([1-9]\d{0,29})$/s.exec(text) ?? [];
   if (prefix !== undefined && amount !== undefined) return [...previous, { prefix, amount: BigInt(amount) }];
   throw new InvalidArgumentError('Expected a prefix and a positive integer, such as ids/=1000000.');

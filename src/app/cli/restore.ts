@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import * as z from 'zod';
 import type { Address } from '../../consensus/cluster/configuration.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
-import { type Advance, Advances } from './advance.ts';
+import { Advances, type PrefixAdvance } from './advance.ts';
 import type { Moment } from './archives.ts';
 import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
@@ -15,7 +15,7 @@ import { peerOf, requestOk, withRetries } from './request.ts';
 import { DEFAULT_TARGETS, type Target, type Targets } from './targets.ts';
 
 export interface RestoreOptions extends Moment {
-  readonly advance?: readonly Advance[];
+  readonly advance?: readonly PrefixAdvance[];
   readonly members: readonly Address[];
   readonly node: Targets;
   readonly json?: true;

@@ -27,7 +27,7 @@ const INCREMENT_FORMAT = 'quorate-backup-increment';
 const VERSION = 5;
 
 const Versioned = z.looseObject({ format: z.enum([BACKUP_FORMAT, INCREMENT_FORMAT]), version: z.int() });
-const Header = z.object({
+const BackupHeader = z.object({
   createdAt: z.string().default(''),
   consistency: z.string().default(''),
   source: z.string().default(''),
@@ -37,7 +37,7 @@ const Header = z.object({
   size: z.int().default(0),
   previous: z.string().optional(),
 });
-export type Header = z.infer<typeof Header>;
+export type BackupHeader = z.infer<typeof BackupHeader>;
 const Trailer = z.strictObject({
   counters: z.int(),
   entries: z.int().default(0),
@@ -135,7 +135,14 @@ function parseLine(bytes: Buffer): unknown {
  */
 export class BackupParser {
   /** What the file has so far. See `Backup` and `Provenance`. A backup of 1.x has no `cluster` and no `position`. */
-  readonly summary = { ...Header.parse({}), counters: 0, entries: 0, incomplete: 0, damaged: 0, sha256: '' };
+  readonly summary = {
+    ...BackupHeader.parse({}),
+    counters: 0,
+    entries: 0,
+    incomplete: 0,
+    damaged: 0,
+    sha256: '',
+  };
   readonly #hash = createHash('sha256');
   readonly #onInvalid: OnInvalid | undefined;
   #lines = 0;
@@ -187,7 +194,7 @@ export class BackupParser {
     let record: BackupRecord | null = null;
     if (this.#lines === 1) {
       this.#version = versionIn(json);
-      Object.assign(this.summary, this.#parse(Header, json));
+      Object.assign(this.summary, this.#parse(BackupHeader, json));
       if (this.summary.previous !== undefined) throw new InvalidBackup('not-a-backup', ONLY_CHANGES);
     } else if (typeof json !== 'object' || json === null) throw this.#corrupt('expected a JSON object');
     else if ('format' in json) throw this.#corrupt('another backup starts before the trailer of this one');
@@ -264,9 +271,9 @@ export class BackupParser {
 }
 
 /** Parses the first line of a file. Throws an InvalidBackup. */
-export function headerIn(json: unknown): Header {
+export function headerIn(json: unknown): BackupHeader {
   versionIn(json);
-  const { data, error } = Header.safeParse(json);
+  const { data, error } = BackupHeader.safeParse(json);
   if (data === undefined) throw new InvalidBackup('corrupt', describeIssue(error));
   return data;
 }

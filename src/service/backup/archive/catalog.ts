@@ -1,5 +1,5 @@
 /** Lists what an archive has, and selects the chain that restores a given moment. */
-import type { Header } from '../file.ts';
+import type { BackupHeader } from '../file.ts';
 import { type Archive, type ArchivedFile, type Chain, chainsOf, lastOf, storesIn } from './archive.ts';
 import { foundersIn, headerOf, type Verdict, verifyChain } from './chain.ts';
 
@@ -13,7 +13,7 @@ export class ClusterBackups {
   /** The IDs of its founders and of the stores that have a folder. */
   readonly #ids: readonly string[];
   readonly #archive: Archive;
-  readonly #headers = new Map<string, Header | null>();
+  readonly #headers = new Map<string, BackupHeader | null>();
   readonly #verdicts = new Map<string, Verdict>();
 
   constructor(archive: Archive, ids: readonly string[], chains: readonly Chain[]) {
@@ -55,7 +55,7 @@ export class ClusterBackups {
   }
 
   /** The header of the chain's last file, or null if it is damaged. */
-  async headerOf(chain: Chain): Promise<Header | null> {
+  async headerOf(chain: Chain): Promise<BackupHeader | null> {
     const file = lastOf(chain);
     if (!this.#headers.has(file.path)) this.#headers.set(file.path, await headerOf(this.#archive, file));
     return this.#headers.get(file.path) ?? null;

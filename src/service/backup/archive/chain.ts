@@ -4,7 +4,7 @@ import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { MAX_BACKUP_LINE_BYTES } from '../../../base/limits.ts';
 import { compareNames, upperBound } from '../../../consensus/register/name-order.ts';
-import { BACKUP_FORMAT, type Header, headerIn, InvalidBackup } from '../file.ts';
+import { BACKUP_FORMAT, type BackupHeader, headerIn, InvalidBackup } from '../file.ts';
 import { jsonLine } from '../records.ts';
 import type { Archive, ArchivedFile, Chain } from './archive.ts';
 
@@ -56,7 +56,7 @@ class FileReader {
     return this.json.sha256 !== undefined;
   }
 
-  async header(): Promise<Header> {
+  async header(): Promise<BackupHeader> {
     await this.next();
     try {
       return headerIn(this.json);
@@ -114,7 +114,7 @@ function unlessInvalid<T, F>(result: Promise<T>, fallback: (error: InvalidBackup
 }
 
 /** Null if the file's beginning is damaged. */
-export function headerOf(archive: Archive, file: ArchivedFile): Promise<Header | null> {
+export function headerOf(archive: Archive, file: ArchivedFile): Promise<BackupHeader | null> {
   const reader = new FileReader(archive, file);
   return unlessInvalid(reader.header(), () => null).finally(() => reader.close());
 }
@@ -129,7 +129,7 @@ export async function foundersIn(archive: Archive, chains: readonly Chain[]): Pr
 }
 
 /** Each header has the checksum of the file before it, so a gap can't go unnoticed. */
-function checkLink({ path }: ArchivedFile, { previous }: Header, checksum: string | undefined): void {
+function checkLink({ path }: ArchivedFile, { previous }: BackupHeader, checksum: string | undefined): void {
   if (previous !== checksum) throw new InvalidBackup('truncated', `the file before ${path} is missing`);
 }
 
@@ -182,14 +182,14 @@ export async function* mergedChain(
     Math.max(RANGE_BYTES.min, Math.ceil((RANGE_BYTES.total * size) / bytes));
   const readers: FileReader[] = [];
   try {
-    const headers: Header[] = [];
+    const headers: BackupHeader[] = [];
     for (const file of files) {
       const reader = new FileReader(archive, file, rangeOf(file));
       readers.push(reader);
       headers.push(await reader.header());
     }
     const header = { ...readers.at(-1)?.json, format: BACKUP_FORMAT, previous: undefined };
-    const { horizon } = headers.at(-1) as Header;
+    const { horizon } = headers.at(-1) as BackupHeader;
     // An entry at or below the horizon may have been purged since, which no file records.
     const isKept = ({ name = '', id, expiresAt = 0, removed }: Line) =>
       !removed && (id === undefined || expiresAt > horizon) && isWanted(name);
@@ -205,7 +205,7 @@ export async function* mergedChain(
       piece = '';
     }
     for (const [at, file] of files.entries())
-      checkLink(file, headers[at] as Header, readers[at - 1]?.json.sha256);
+      checkLink(file, headers[at] as BackupHeader, readers[at - 1]?.json.sha256);
     yield Buffer.from(piece + jsonLine({ ...totals, sha256: hash.update(piece).digest('hex') }));
   } finally {
     for (const reader of readers) reader.close();
