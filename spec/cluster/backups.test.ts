@@ -310,7 +310,8 @@ s3Test(
     for (const value of ['1', '2']) {
       server?.signal('SIGSTOP');
       t.like(await node.request('POST', '/counter/n', '1'), { status: 200, body: value });
-      if (value === '2') t.is(await node.stop('SIGTERM'), 0);
+      if (value === '1') t.regex(await failureAt(node), /slow or unreachable/);
+      else t.is(await node.stop('SIGTERM'), 0);
       server?.signal('SIGCONT');
       if (value === '1') await nextBackup(node);
     }

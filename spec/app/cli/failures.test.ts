@@ -127,7 +127,7 @@ test('bench reports an unknown outcome if its node dies', async (t) => {
 
 test('hints for the command line depend on the error code, not on the message', async (t) => {
   for (const [code, status, message] of [
-    ['not-configured', 503, /quorate members add ADDRESS…$/],
+    ['not-configured', 503, /quorate members add ADDRESS…\n.*quorate restore/],
     ['min-required', 400, /--min 0.$/],
     ['token-needed', 401, /Set QUORATE_TOKEN/],
   ] as const) {

@@ -251,7 +251,7 @@ export interface OpenReport extends OpenSnapshot {
 export interface OpenSnapshot {
   /** The nodes that did not respond. They may hold recorded sums that the snapshot lacks. */
   readonly unresponsive: readonly Address[];
-  /** Releases the snapshot. Call it exactly once. */
+  /** Releases the snapshot, after which reading from it throws. It must be called, and may be called again. */
   close(): void;
 }
 

@@ -30,6 +30,8 @@ const FILES_PER_CHAIN = { min: 270, max: 360 };
 const REST_PER_FULL_FILE = 10;
 /** The longest wait before a retry. */
 const RETRY_MS = 10_000;
+/** An archive that has taken nothing for this long is reported, although the request may still succeed. */
+const STALL_MS = 10_000;
 /** How often the node checks whether a file is due. */
 const POLL_MS = 250;
 /** Once the changed rows take this share of their memory, the next file is written early, so that the chain can continue. */
@@ -80,6 +82,8 @@ export class ContinuousBackup implements BackupStats {
   /** The number of rows in the store's latest write, unless the file has already caught up with it. */
   #rowsWritten = 0;
   #isPruning = false;
+  /** Runs while a file is being written, and is refreshed whenever that makes progress. */
+  #stall: NodeJS.Timeout | undefined;
   /** On the `performance.now()` clock. */
   #storedAt = performance.now();
   #nextFullAt = 0;
@@ -106,13 +110,13 @@ export class ContinuousBackup implements BackupStats {
     const { archive, interval } = this.#options;
     const { service } = node;
     // A wrong location is reported right away, even if the node has no cluster yet.
-    await archive.prepare().catch((error: unknown) => this.#fail(error));
+    await this.#attempt(() => archive.prepare());
     for (let dueAt = 0; !this.#stopping.signal.aborted; ) {
       const began = performance.now();
       const isEarly = this.#chain !== null && this.error === null && this.#changes.fill >= EARLY_FILL;
       const isDue = (began >= dueAt || isEarly) && (this.#chain !== null || began >= this.#nextFullAt);
       if (isDue && service.readiness().ready && service.clockStatus().isSynchronized) {
-        await this.#writeFile(node).catch((error: unknown) => this.#fail(error));
+        await this.#attempt(() => this.#writeFile(node));
         // The nodes of a new cluster start together. A random delay spreads their files over the interval.
         const delay = this.#chain?.files === 1 ? interval * Math.random() : interval;
         dueAt = began + (this.#chain === null || this.error !== null ? Math.min(delay, RETRY_MS) : delay);
@@ -130,6 +134,23 @@ export class ContinuousBackup implements BackupStats {
     this.#options.archive.close();
   }
 
+  /** Reports a failure of `work`. A timeout can take several attempts, and a trickle never causes one, so it also reports a stall. */
+  async #attempt(work: () => Promise<void>): Promise<void> {
+    const report = () => {
+      if (!this.#isTakingSnapshot)
+        this.#report(`the location is slow or unreachable: it has taken no data for ${STALL_MS / 1_000} s`);
+    };
+    this.#stall = setTimeout(report, STALL_MS).unref();
+    try {
+      await work();
+    } catch (error) {
+      this.failures += 1;
+      this.#report(explain(error));
+    } finally {
+      clearTimeout(this.#stall);
+    }
+  }
+
   async #writeFile(node: Source): Promise<void> {
     const { archive, log } = this.#options;
     if (!(await this.#canContinue(node))) {
@@ -142,12 +163,16 @@ export class ContinuousBackup implements BackupStats {
     const [chain, time] = [this.#chain, node.service.now];
     // Unless this file is stored, the next one has to start a new chain.
     this.#chain = null;
+    // As in an export, a slow reader must not keep LMDB from reusing its pages forever. The file then fails.
+    const deadline = setTimeout(backup.close, MAX_SNAPSHOT_AGE_MS).unref();
     try {
-      // `#snapshot` has swapped the sets. The order of a chain's names would be wrong after the clocks were set back.
+      // The rows for this file, which `#snapshot` has moved to `#nextChanges`, may have overflowed in the meantime. And if the
+      // clocks were set back, the file's name would sort before that of its predecessor.
       if (chain !== null && (this.#nextChanges.fill >= 1 || time <= chain.time)) return;
       if (chain === null) this.#prune(node, backup);
       this.#chain = await this.#upload(node, backup, chain, time);
     } finally {
+      clearTimeout(deadline);
       backup.close();
     }
     if (this.error !== null) log('info', 'backups resumed');
@@ -176,6 +201,7 @@ export class ContinuousBackup implements BackupStats {
       execute({ type: 'export', isLocal: false, selection }, done),
     );
     this.#isTakingSnapshot = false;
+    this.#stall?.refresh();
     if (result.type === 'unavailable') throw new Error(`no snapshot could be taken: ${result.reason}`);
     [this.#changes, this.#nextChanges] = [next, changed];
     return result;
@@ -194,14 +220,14 @@ export class ContinuousBackup implements BackupStats {
     const source = service.self ?? store;
     const provenance = { consistency: 'linearizable', source, previous: chain?.checksum } as const;
     const pace = () => {
+      this.#stall?.refresh();
       // Only the work counts, and not the wait for an archive that has hung.
       if (chain === null)
         this.#nextFullAt = performance.now() + REST_PER_FULL_FILE * (performance.now() - began);
       return new Promise<void>(nextTurn);
     };
-    const signal = AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(MAX_SNAPSHOT_AGE_MS)]);
     const file = writeBackup(provenance, backup, pace, () => this.#rowsPerTurn());
-    const { sha256, counters, entries, bytes } = await putFile(archive, path, file, signal);
+    const { sha256, counters, entries, bytes } = await putFile(archive, path, file, this.#stopping.signal);
     this.bytes += bytes;
     const milliseconds = Math.round(performance.now() - began);
     const fields = { path, counters, entries, bytes, milliseconds };
@@ -213,8 +239,8 @@ export class ContinuousBackup implements BackupStats {
   }
 
   /**
-   * The store makes at most one write per turn of the event loop, so reading twice as
-   * many rows as that write had lets even a saturated node finish each file before the next one is due.
+   * The store makes at most one write per turn of the event loop, so reading twice as many rows as that write had
+   * lets even a saturated node finish each file before the next one is due.
    */
   #rowsPerTurn(): number {
     const rows = Math.max(EXPORTED_PER_TURN, 2 * this.#rowsWritten);
@@ -238,11 +264,10 @@ export class ContinuousBackup implements BackupStats {
       });
   }
 
-  #fail(error: unknown): void {
+  #report(reason: string): void {
     if (this.#stopping.signal.aborted) return;
-    this.failures += 1;
-    this.error = explain(error);
-    this.#throttledLog('warn', 'backup failed', { reason: this.error, advice: FAILED_ADVICE });
+    this.error = reason;
+    this.#throttledLog('warn', 'backup failed', { reason, advice: FAILED_ADVICE });
   }
 }
 
