@@ -99,7 +99,7 @@ test('with no other writer, a request that waits out its Retry-After is admitted
       const [result] = first.results;
       ({ state } = first);
       if (result === undefined || !('retryAt' in result)) continue;
-      const seconds = rejectionResponse('a', bounds, result, now).headers['Retry-After'];
+      const seconds = rejectionResponse('a', bounds, result, { time: now }).headers['Retry-After'];
       if (seconds === undefined) continue;
       waits += 1;
       if (send(now + 1_000 * Number(seconds)).results[0]?.type !== 'counted') return false;
@@ -114,7 +114,9 @@ test('a saturated amount that exceeds a whole limit has no Retry-After', (t) => 
   const waits = [3n, 9n].map((max) => {
     const request = { ...spend(50n, limit(5n, HOUR)), max: 5n + max, saturates: true };
     const result = applyOperation(run(zero, 0, spend(5n, limit(5n, HOUR))).state, request, 0);
-    return result.type !== 'counted' && rejectionResponse('a', request, result, 0).headers['Retry-After'];
+    return (
+      result.type !== 'counted' && rejectionResponse('a', request, result, { time: 0 }).headers['Retry-After']
+    );
   });
   t.deepEqual(waits, ['3600', undefined]);
 });

@@ -62,7 +62,7 @@ export const ERRORS = {
     'quota-exceeded':
       'The write would exceed a rate limit, or the maximum for the current window. Nothing was changed. ' +
       'Retry-After says when the window resets, the bucket has enough tokens, or the holds in the way expire. ' +
-      'A rejection is final for its Idempotency-Key, so retry with a new one.',
+      'A rejection is final for its Idempotency-Key, so retry with a new one. In a replay, Retry-After counts down, and is absent once the wait is over.',
     'no-plan':
       'The counter has no assigned plan, and its policy has no default. A write has no effect. Assign a plan with ' +
       'PUT /counter/NAME/plan, and retry with a new Idempotency-Key if there was one.',

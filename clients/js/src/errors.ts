@@ -31,7 +31,10 @@ export class OutOfBounds extends QuorateError implements Allowance {
   readonly counter: string;
   /** The counter's current value. */
   readonly value: bigint;
-  /** Seconds until a limit has capacity again, holds expire or the assignment changes; null if waiting won't help. */
+  /**
+   * Seconds until a limit has capacity again, holds expire or the assignment changes; null if waiting won't help. If the rejection
+   * is `replayed`, it counts down to the original time, and is null after it. Only a new key can then succeed.
+   */
   readonly retryAfter: number | null;
   /** How much would still fit within `max` and all limits; null if the write had neither. */
   readonly remaining: bigint | null;

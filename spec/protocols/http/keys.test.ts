@@ -206,7 +206,16 @@ test('a retry at another node gets the same status, body and headers for 24 hour
     first,
     requests.map(([, , status, headers]) => ({ status, headers: { ...headers, date: undefined } })),
   );
-  for (const delay of [5_000, 86_399_999]) t.deepEqual(await sendAll(1, START + delay), first);
+  // Only the wait of a rejection changes. See replays.test.ts.
+  const lasting = (replies: typeof first) => replies.map((one) => (one.status === 409 ? one.status : one));
+  for (const [delay, wait] of [
+    [5_000, '55'],
+    [86_399_999, undefined],
+  ] as const) {
+    const replies = await sendAll(1, START + delay);
+    t.deepEqual(lasting(replies), lasting(first));
+    t.like(replies[1]?.headers, { 'retry-after': wait, 'quorate-error': 'quota-exceeded' });
+  }
 });
 
 for (const [verdict, status, outcome, type] of [

@@ -1,5 +1,6 @@
 /** Changes of assignment: subscriptions, overrides, and the waits that `until` caps. */
 import test, { type ExecutionContext } from 'ava';
+import { Quorate } from '../../../clients/js/src/quorate.ts';
 import { limitRow, verdictOf } from '../../../dashboard/plan.ts';
 import { MAX_OVERRIDES } from '../../../src/base/limits.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
@@ -250,6 +251,30 @@ test('a gateway and Redis get the wait until a block ends', async (t) => {
     const client = await connect();
     client.write(command('INCR api:a'));
     t.regex(await client.received('\r\n'), /^-OVERLIMIT 3600 /);
+  }
+});
+
+test('the wait in the replay of a block counts down, for Redis and for the client', async (t) => {
+  const { subscribe, service, clock, port } = await customer(t);
+  const { connect, service: redis } = await serveResp(t, { cluster: service.cluster, clock });
+  redis.policies = POLICIES;
+  const quorate = new Quorate({
+    nodes: [`http://127.0.0.1:${port}`],
+    timeout: 60_000,
+    attemptTimeout: 60_000,
+  });
+  await subscribe({ plan: 'free', blocked: true, until: at(HOUR), then: {} });
+  for (const [elapsed, retryAfter, reply] of [
+    [0, 3_600, /^-OVERLIMIT 3600 /],
+    [HOUR - 5_000, 5, /^-OVERLIMIT 5 /],
+    [HOUR, null, /^-OVERLIMIT -1 an earlier attempt with this IDMP key was rejected.*use a new one/],
+  ] as const) {
+    clock.now = START + elapsed;
+    const client = await connect();
+    client.write(command('INCREX api:a IDMP a'));
+    t.regex(await client.received('\r\n'), reply);
+    const error = await t.throwsAsync(quorate.add('api:a', 1, { key: 'b' }));
+    t.like(error, { code: 'blocked', retryAfter, replayed: elapsed > 0 });
   }
 });
 

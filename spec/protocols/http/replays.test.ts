@@ -134,3 +134,93 @@ for (const query of ['all', 'all&hold=cart']) {
     t.regex(retry.json.detail, /an earlier attempt/);
   });
 }
+
+const FULL = 'limit=1/6s';
+const ALL = JSON.stringify({ counters: [{ name: 'c', amount: 1, limit: '1/6s' }] });
+const NEW_KEY = /an earlier attempt with this Idempotency-Key was rejected.*, so use a new one/;
+
+/** Each request whose rejection is stored, and what its replay asks for once the wait is over. */
+const STORED_REJECTIONS = {
+  'an add': [`POST /counter/c?${FULL}`, '1', KEY, NEW_KEY],
+  'an add with a JSON body': ['POST /counter/c', '{"amount": 1, "limit": "1/6s"}', KEY, NEW_KEY],
+  'an add with a sequence': [
+    `POST /counter/c?${FULL}`,
+    '1',
+    { 'Idempotency-Sequence': `${uuidAt(START, 7)}/1` },
+    NEW_KEY,
+  ],
+  'an all-or-nothing add': ['POST /counters?all', ALL, KEY, NEW_KEY],
+  'an all-or-nothing hold': ['POST /counters?all&hold=cart', ALL, {}, /this hold ID was rejected.*a new one/],
+  "a gateway's check": ['GET /gateway/c', '', { 'Quorate-Limit': `${FULL}&request=r7` }, /rate limit/],
+} as const;
+
+for (const [kind, [request, body, headers, advice]] of Object.entries(STORED_REJECTIONS))
+  testBothPaths(`the Retry-After of ${kind} counts down in replays, and ends`, async (t, { json, clock }) => {
+    const at = (elapsed: number) => {
+      clock.now = START + elapsed;
+      return json(request, body, headers);
+    };
+    await json(`POST /counter/c?${FULL}`, '1');
+    for (const [elapsed, seconds] of [
+      [500, '6'],
+      [2_000, '4'],
+      [5_999, '1'],
+    ] as const) {
+      const { headers } = await at(elapsed);
+      t.is(headers['retry-after'], seconds);
+      t.regex(`${headers.ratelimit}`, new RegExp(`;t=${seconds};`));
+    }
+    const over = await at(6_000);
+    t.like(over.headers, { ...REPLAY.headers, 'retry-after': undefined, 'x-should-retry': undefined });
+    t.notRegex(`${over.headers.ratelimit}`, /;t=/);
+    t.regex(over.json.detail, advice);
+
+    // Another request fills the next window, which must not start another wait for this key.
+    t.like(await json(`POST /counter/c?${FULL}`, '1'), { status: 200 });
+    const later = await at(7_000);
+    t.like(later.headers, { ...REPLAY.headers, 'retry-after': undefined });
+    t.regex(later.json.detail, advice);
+  });
+
+testBothPaths('the replay of a rejection in a batch counts down too', async (t, { json, clock }) => {
+  const requests = [{ method: 'POST', path: `/counter/c?${FULL}`, body: '1', key: 'a' }];
+  const batched = async () => (await json('POST /counters/batch', JSON.stringify({ requests }))).json;
+  const listed = async () => (await json('POST /counters', ALL, KEY)).json.counters[0];
+  await json(`POST /counter/c?${FULL}`, '1');
+  await Promise.all([batched(), listed()]);
+  clock.now += 2_000;
+  t.is((await batched()).headers['Retry-After'], '4');
+  clock.now += 4_000;
+  const { headers, body } = await batched();
+  t.is(headers['Retry-After'], undefined);
+  for (const { detail } of [body, await listed()]) t.regex(detail, NEW_KEY);
+});
+
+testBothPaths('the Retry-After of a rejected resize ends', async (t, { json, clock }) => {
+  const resize = () => json('POST /counter/c/holds/a/resize?revision=1', '2');
+  await json('POST /counter/c?limit=2/6s', '1');
+  await json('PUT /counter/c/holds/a?limit=2/6s', '1');
+  t.is((await resize()).headers['retry-after'], '6');
+  clock.now += 2_000;
+  t.is((await resize()).headers['retry-after'], '4');
+  clock.now += 4_000;
+  const over = await resize();
+  t.like(over.headers, { ...REPLAY.headers, 'retry-after': undefined });
+  t.regex(over.json.detail, /use a higher one/);
+});
+
+testBothPaths('later holds do not prolong the wait of a stored rejection', async (t, { json, clock }) => {
+  const all = JSON.stringify({ counters: [{ name: 'c', amount: 1, max: 1 }] });
+  const attempts = async () => [
+    await json('POST /counter/c?max=1', '1', { 'Idempotency-Key': 'single' }),
+    await json('POST /counters?all', all, KEY),
+  ];
+  await json('PUT /counter/c/holds/a?max=1&ttl=6s', '1');
+  for (const { headers } of await attempts()) t.truthy(headers['retry-after']);
+  clock.now += 10_000;
+  t.like(await json('PUT /counter/c/holds/b?max=1&ttl=6s', '1'), { status: 200 });
+  for (const { headers, json: problem } of await attempts()) {
+    t.is(headers['retry-after'], undefined);
+    t.regex(problem.detail, NEW_KEY);
+  }
+});

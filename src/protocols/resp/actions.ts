@@ -22,7 +22,7 @@ import type {
 } from '../../service/api/execute.ts';
 import { type FailureOutcome, outcomeOfFailure } from '../../service/api/outcome.ts';
 import { planUnknown } from '../../service/api/policies.ts';
-import { retryTimeOf, secondsOf } from '../../service/api/quotas.ts';
+import { retryTimeOf, secondsToWait, type Timing } from '../../service/api/quotas.ts';
 import { isolated } from '../../service/api/reasons.ts';
 import type { Api } from '../../service/api/service.ts';
 import type { Keyspace } from './keyspace.ts';
@@ -318,20 +318,27 @@ function appliedResultOf(action: CounterAction, reply: AppliedReply): ActionResu
   };
 }
 
-/** The error for a charge that its plan has rejected at `now`. Its second word is the wait in seconds, or -1. */
+/** The error for a charge that its plan has rejected. Its second word is the wait in seconds, or -1. */
 export function overLimit(
   reason: string,
   charge: Resolved | undefined,
   result: Rejected,
-  now: number,
+  timing: Timing,
 ): string {
-  const retryAt = charge === undefined ? null : retryTimeOf(charge, result, now);
-  if (retryAt === null) return error(`OVERLIMIT -1 ${reason}, and waiting won't help`);
-  return error(`OVERLIMIT ${secondsOf(retryAt - now)} seconds to wait: ${reason}`);
+  const seconds = secondsToWait(
+    charge === undefined ? null : retryTimeOf(charge, result, timing.time),
+    timing,
+  );
+  if (seconds !== null) return error(`OVERLIMIT ${seconds} seconds to wait: ${reason}`);
+  if (!timing.isReplay) return error(`OVERLIMIT -1 ${reason}, and waiting won't help`);
+  return error(
+    `OVERLIMIT -1 an earlier attempt with this IDMP key was rejected (${reason}), so use a new one`,
+  );
 }
 
 /** The rejections that only a policy can cause, and that are errors for every command. */
-function planErrorOf(action: CounterAction, { result, time, resolved }: SuccessfulReply): string | null {
+function planErrorOf(action: CounterAction, reply: SuccessfulReply): string | null {
+  const { result, resolved } = reply;
   const { counter } = action;
   const { type } = result;
   if (type === 'no plan')
@@ -341,7 +348,7 @@ function planErrorOf(action: CounterAction, { result, time, resolved }: Successf
       `${quote(counter)} is blocked by its plan, its subscription or an override`,
       resolved,
       result,
-      time,
+      reply,
     );
   if (type === 'plan unknown') return error(messageOf(planUnknown(counter)));
   if (type !== 'period ended') return null;

@@ -54,7 +54,7 @@ const total: CounterAction['reply'] = (result, now, resolved) => {
   const [{ value }, { amount }] = [result, resolved];
   if (value.total + amount > HIGHEST || value.total + amount < LOWEST) return OVERFLOW;
   const exceeds = `the amount exceeds a limit of the plan ${quote(resolved.plan.name ?? '')}`;
-  return overLimit(exceeds, resolved, result, now);
+  return overLimit(exceeds, resolved, result, { time: now });
 };
 
 function add(key: string, amount: bigint): Prepared {

@@ -20,7 +20,7 @@ import type {
 } from './execute.ts';
 import { holdKey, type KeyName, requestKey, withKey } from './keys.ts';
 import { accountRead, logUnknownPlan, planUnknown } from './policies.ts';
-import { admissionFailure, type Charge, explainRejection } from './quotas.ts';
+import { admissionFailure, type Charge, explainRejection, type Timing } from './quotas.ts';
 import { isolated, unavailable } from './reasons.ts';
 import type { Api } from './service.ts';
 
@@ -284,20 +284,18 @@ function queried(gateway: Gateway, { counter, add }: GatewayCheck, source: Read)
   return { type: 'judged', verdict, source, bounds, value };
 }
 
-function verdictOf(
-  charge: Charge,
-  { result, time, resolved }: Pick<Decided, 'result' | 'time' | 'resolved'>,
-): Verdict {
+function verdictOf(charge: Charge, reply: Timing & Pick<Decided, 'result' | 'resolved'>): Verdict {
+  const { result, time, resolved } = reply;
   if (result.type === 'no plan') return { type: 'no plan' };
   if (result.type !== 'counted')
-    return { type: 'over limit', ...explainRejection({ ...charge, ...resolved }, result, time) };
+    return { type: 'over limit', ...explainRejection({ ...charge, ...resolved }, result, reply) };
   if (resolved === undefined || !result.notices?.isOverLimit) return { type: 'admitted' };
   // A soft limit has charged this request, so the wait is that of the next one.
   const enforced = { ...charge, ...resolved, mode: undefined };
   const next = admit(result.value, charge.amount, enforced, time);
   if (next.type === 'admitted')
     return { type: 'over limit', headers: {}, quotas: [], retryAt: null, policies: [] };
-  return { type: 'over limit', ...explainRejection(enforced, next, time) };
+  return { type: 'over limit', ...explainRejection(enforced, next, reply) };
 }
 
 /** The decision if the addition was rejected for a reason that is not the end user's, or else null. */

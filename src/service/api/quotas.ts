@@ -21,6 +21,7 @@ import { saturated } from '../../counter/ops/add.ts';
 import { spanOf } from '../../counter/policy/syntax.ts';
 import type { Rejected } from '../../counter/result.ts';
 import { expiresAt, type Value, withoutUnfinished } from '../../counter/value.ts';
+import type { SuccessfulReply } from './execute.ts';
 import { PERIOD_ENDED } from './reasons.ts';
 
 type Headers = Readonly<Record<string, string>>;
@@ -136,8 +137,7 @@ export function secondsOf(milliseconds: number): number {
  * The RateLimit headers: the request's limits and the remaining quota of each
  * (draft-ietf-httpapi-ratelimit-headers-12, sections 3 and 4). There are none if it has no limits.
  *
- * @param now The time of `quotas`, as Unix time in milliseconds. Durations count from it, so a retry with an idempotency
- *   key gets the same headers.
+ * @param now The Unix time in milliseconds from which durations count.
  */
 export function rateLimitHeaders(quotas: readonly Quota[], now: number): Headers {
   if (quotas.length === 0) return {};
@@ -223,13 +223,27 @@ export function byUntil(
   return plan.later(now).some(helps) ? plan.until : null;
 }
 
+/** When a reply's result was produced, and whether an earlier attempt decided it. */
+export type Timing = Pick<SuccessfulReply, 'time' | 'startedAt' | 'isReplay'>;
+
+/** The Unix time in milliseconds from which a reply's waits count. A replay's `time` can be that of the first attempt. */
+function answeredAt({ time, startedAt = time, isReplay }: Timing): number {
+  return isReplay ? Math.max(time, startedAt) : time;
+}
+
 /**
- * Why an addition or a hold was not admitted, with Retry-After and the RateLimit headers.
- *
- * @param now When the operation was applied, as Unix time in milliseconds.
+ * The seconds that a client should wait for `retryAt`, or null if there is nothing to wait for. A rejection is final for its key,
+ * so the wait of a replay must end. Otherwise a client that obeys it would keep retrying that key for as long as it is stored.
  */
-export function explainRejection(charge: Charge, result: Rejected, now: number) {
+export function secondsToWait(retryAt: number | null, timing: Timing): number | null {
+  const now = answeredAt(timing);
+  return retryAt === null || (timing.isReplay && retryAt <= now) ? null : secondsOf(retryAt - now);
+}
+
+/** Why an addition or a hold was not admitted, with Retry-After and the RateLimit headers. */
+export function explainRejection(charge: Charge, result: Rejected, timing: Timing) {
   const { value } = result;
+  const { time: now } = timing;
   const amount = amountOf(charge, value);
   const retryAt = retryTimeOf(charge, result, now);
   const isContended = isContention(result, charge.amount, charge, now);
@@ -239,9 +253,14 @@ export function explainRejection(charge: Charge, result: Rejected, now: number) 
     isQuotaExceeded(charge, result, now) ? 'quota-exceeded' : 'out-of-bounds',
     describeViolation({ ...charge, amount }, value, now),
   ];
-  const wait: Headers = retryAt === null ? {} : { 'Retry-After': `${secondsOf(retryAt - now)}` };
+  const seconds = secondsToWait(retryAt, timing);
+  const wait: Headers = seconds === null ? {} : { 'Retry-After': `${seconds}` };
   const quotas = quotasOf(charge, withoutUnfinished(value), now);
-  const headers = { ...wait, ...rateLimitHeaders(quotas, now) };
+  // Some clients wait for the reset in RateLimit instead, so that must end too.
+  const pending = quotas.map((one) =>
+    secondsToWait(one.growsAt, timing) === null ? { ...one, growsAt: null } : one,
+  );
+  const headers = { ...wait, ...rateLimitHeaders(pending, answeredAt(timing)) };
   return { code, reason, headers, quotas, retryAt, policies: violatedBy(amount, quotas) };
 }
 

@@ -106,7 +106,10 @@ const HEADERS = {
   'Counter-Exists': header('Sent only if the counter does not exist or, for `DELETE`, did not exist.', {
     const: 'false',
   }),
-  'Retry-After': header('Seconds to wait before retrying.', { type: 'integer', minimum: 1 }),
+  'Retry-After': header(
+    'Seconds to wait before retrying. In the replay of a rejection, it counts down to the original time, and is absent after it.',
+    { type: 'integer', minimum: 1 },
+  ),
   'Quorate-Cause': header("The node is up, but its policy file lacks the customer's plan.", {
     const: 'plan-unknown',
   }),

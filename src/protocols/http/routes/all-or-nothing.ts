@@ -156,9 +156,7 @@ function holdResponseOf(reply: PartResult, id: string, node: NodeInfo): HttpResp
 }
 
 function rejectedResponse(cause: PartResult, { id }: Identity, node: NodeInfo): HttpResponse {
-  const { time } = cause;
-  const part = { ...cause.part, ...cause.resolved };
-  const { name } = part;
+  const { name } = cause.part;
   const result = cause.result as Rejected;
   const isEnded = result.type === 'hold ended';
   if (id !== null && (isEnded || result.type === 'hold mismatch')) return holdResponseOf(cause, id, node);
@@ -174,12 +172,24 @@ function rejectedResponse(cause: PartResult, { id }: Identity, node: NodeInfo): 
       members,
     );
   }
-  if (result.type !== 'out of bounds') return blaming(name, rejectionResponse(name, part, result, time));
+  return blaming(name, declinedResponse(cause, key));
+}
+
+/** The response for a part that its counter has rejected. `key` is what a retry must replace. */
+function declinedResponse(cause: PartResult, key: string): HttpResponse {
+  const { time, isReplay } = cause;
+  const part = { ...cause.part, ...cause.resolved };
+  const result = cause.result as Rejected;
   // A stored decision doesn't have its reason, so a retry explains it by the current value, if that still rejects the amount.
-  const current = admit(result.value, part.amount, part, time);
-  if (current.type !== 'admitted' && current.type !== 'plan unknown')
-    return blaming(name, rejectionResponse(name, part, { ...result, type: current.type }, time));
-  return blaming(name, rejectedEarlier(rejectionResponse(name, part, result, time), key));
+  const current = result.type === 'out of bounds' ? admit(result.value, part.amount, part, time) : result;
+  const isExplained = current.type !== 'admitted' && current.type !== 'plan unknown';
+  const explained = isExplained ? { ...result, type: current.type } : result;
+  const response = rejectionResponse(part.name, part, explained, cause);
+  if (!isReplay) return isExplained ? response : rejectedEarlier(response, key, false);
+  // Nor does it have the expiry of the holds that were in its way. With the current ones, the wait might never end.
+  const { 'Retry-After': _, ...headers } = response.headers;
+  const waitsForHolds = result.type === 'out of bounds' && result.retryAt === null;
+  return rejectedEarlier(waitsForHolds ? { ...response, headers } : response, key, isExplained);
 }
 
 /** Says which counter caused the error. */

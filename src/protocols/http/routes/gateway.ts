@@ -139,12 +139,14 @@ function queryResponse(
 function rejectionOf(request: GatewayRequest, { verdict, bounds }: Judged): HttpResponse | null {
   if (verdict.type !== 'over limit')
     return verdict.type === 'no plan' ? denied(request, 'no-plan', 'no plan allows this request') : null;
-  const { quotas, policies, headers } = verdict;
+  const { quotas, policies, headers, retryAt } = verdict;
   const exceeded = quotas.filter(({ policy }) => policies.includes(policy));
   const isRate =
     exceeded.length > 0 && exceeded.every(({ policy, length }) => policy === 'rate' || length < MIN_QUOTA_MS);
   const reason = bounds.terms?.isBlocked ? 'blocked' : isRate ? 'rate-limited' : 'quota-exceeded';
-  return denied(request, reason, 'rate limit exceeded', headers);
+  // A replay whose wait is over has no Retry-After, and yet a retry can succeed.
+  const waitSeconds = Number(headers['Retry-After'] ?? (retryAt === null ? Infinity : 0));
+  return denied(request, reason, 'rate limit exceeded', headers, waitSeconds);
 }
 
 /** A limit with a window of at least a day is a quota, and a shorter one is a rate limit. */
@@ -156,8 +158,9 @@ function denied(
   reason: (typeof REASONS)[number],
   detail: string,
   headers = NO_HEADERS,
+  waitSeconds = Number(headers['Retry-After'] ?? Infinity),
 ): HttpResponse {
-  const advice = retryAdvice(1_000 * Number(headers['Retry-After'] ?? Infinity));
+  const advice = retryAdvice(1_000 * waitSeconds);
   const members = { status, title: reasonPhrase(status), reason };
   return { ...problem('rate-limited', detail, { ...headers, ...advice }, members), status };
 }

@@ -13,7 +13,7 @@ import type { HoldReport, Rejected } from '../../../counter/result.ts';
 import type { AppliedReply, PartResult } from '../../../service/api/execute.ts';
 import { holdKey, withKey } from '../../../service/api/keys.ts';
 import { promisedOutcome } from '../../../service/api/outcome.ts';
-import { admissionFailure, byUntil, secondsOf } from '../../../service/api/quotas.ts';
+import { admissionFailure, byUntil, secondsToWait, type Timing } from '../../../service/api/quotas.ts';
 import { unavailable } from '../../../service/api/reasons.ts';
 import { invalid } from '../errors.ts';
 import { holdDocs } from '../openapi/holds.ts';
@@ -180,7 +180,7 @@ export function holdResponse(
       operation.type === 'hold' || operation.type === 'resize-hold'
         ? { ...operation, ...resolved }
         : operation;
-    const rejection = holdRejection({ name, id }, applied, result, time);
+    const rejection = holdRejection({ name, id }, applied, result, reply);
     return reply.isReplay && operation.type === 'resize-hold' ? replayed(rejection) : rejection;
   }
   const { hold, value } = result;
@@ -218,13 +218,13 @@ function holdRejection(
   { name, id }: HoldName,
   operation: HoldOperation,
   result: Rejected,
-  now: number,
+  timing: Timing,
 ): HttpResponse {
   const { type, value, hold } = result;
   const held = heldOf(value);
   if (operation.type === 'hold' && type !== 'hold ended' && type !== 'hold mismatch') {
     // Nothing is stored, so the hold has no status, and its ID can be used again.
-    const response = rejectionResponse(name, operation, result, now);
+    const response = rejectionResponse(name, operation, result, timing);
     return {
       ...response,
       headers: { ...response.headers, 'Counter-Held': held },
@@ -234,8 +234,12 @@ function holdRejection(
   const [code, reason] = holdFailure(quote(id), operation, result);
   const headers: Record<string, string> = { 'Counter-Held': held };
   if (hold !== undefined) headers['Hold-Status'] = hold.status;
-  const retryAt = operation.type === 'resize-hold' ? byUntil(result.retryAt, operation, result, now) : null;
-  if (retryAt !== null) headers['Retry-After'] = `${secondsOf(retryAt - now)}`;
+  const retryAt =
+    operation.type === 'resize-hold' ? byUntil(result.retryAt, operation, result, timing.time) : null;
+  const seconds = secondsToWait(retryAt, timing);
+  if (seconds !== null) headers['Retry-After'] = `${seconds}`;
+  const needsRevision = operation.type === 'resize-hold' && timing.isReplay && seconds === null;
+  const advice = needsRevision ? '; that is final for this revision, so use a higher one' : '';
   const known = type === 'too large' ? {} : { value: `${value.total}`, held };
   const status =
     hold === undefined
@@ -245,7 +249,7 @@ function holdRejection(
     code === 'hold-mismatch' || code === 'resize-superseded'
       ? 'this request changed nothing'
       : 'the counter was not changed';
-  return problem(code, `${reason}; ${effect}`, headers, { name, ...known, id, ...status });
+  return problem(code, `${reason}${advice}; ${effect}`, headers, { name, ...known, id, ...status });
 }
 
 const ENDINGS = {

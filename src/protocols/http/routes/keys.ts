@@ -10,6 +10,7 @@ import { quote } from '../../../base/observe/quote.ts';
 import type { KeyError } from '../../../counter/entries/keys.ts';
 import { millisecondsIn, spanOf } from '../../../counter/policy/syntax.ts';
 import { type KeyName, parseSequence, plainKey } from '../../../service/api/keys.ts';
+import { withoutAssurance } from '../../../service/api/outcome.ts';
 import { KEY_AHEAD_WITHOUT_TIME } from '../../../service/api/reasons.ts';
 import { HttpProblem, invalid } from '../errors.ts';
 import { type Headers, type HttpResponse, problem } from '../response.ts';
@@ -146,8 +147,13 @@ export function replayed(response: HttpResponse): HttpResponse {
   return { ...response, headers, json: { ...response.json, replayed: true } };
 }
 
-/** Rewords a stored rejection that the retry's own bounds and limits don't explain. */
-export function rejectedEarlier(response: HttpResponse, key = 'Idempotency-Key'): HttpResponse {
-  const detail = `an earlier attempt with this ${key} was rejected, so use a new one; nothing was changed`;
+/**
+ * Rewords the replay of a rejection to ask for a new `key`, unless it has a wait that is still running. Its original reason is left
+ * out if the retry's own bounds and limits would make that misleading, which `isExplained` rules out.
+ */
+export function rejectedEarlier(response: HttpResponse, key: string, isExplained: boolean): HttpResponse {
+  if (isExplained && 'Retry-After' in response.headers) return response;
+  const reason = isExplained ? ` (${withoutAssurance(String(response.json.detail))})` : '';
+  const detail = `an earlier attempt with this ${key} was rejected${reason}, so use a new one; nothing was changed`;
   return { ...response, text: `${detail}\n`, json: { ...response.json, detail } };
 }

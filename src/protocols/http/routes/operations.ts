@@ -77,7 +77,7 @@ export function sumResponse(name: string, node: NodeInfo, result: Result<'sum'>)
   return result.type === 'recorded' ? recordedResponse(name, self) : failureResponse(self, result);
 }
 
-/** Durations count from when the operation was applied, so a retry with the same key gets the same headers. */
+/** The durations in a success count from when the operation was applied, so its replay has the same headers. */
 export function writeResponse<O>(
   name: string,
   node: NodeInfo,
@@ -97,16 +97,17 @@ export function addResponse(
   name: string,
   { self }: NodeInfo,
   add: Add,
-  { result, slot, time, isReplay, resolved }: SuccessfulReply,
+  reply: SuccessfulReply,
 ): HttpResponse {
+  const { result, slot, time, resolved } = reply;
   if (result.type !== 'counted') {
     const charge = resolved === undefined ? add : { ...add, ...resolved };
-    const rejection = rejectionResponse(name, charge, result, time);
-    const isUnexplained =
-      isReplay &&
-      result.type === 'out of bounds' &&
-      applyOperation(result.value, boundsAt(charge, time), time).type !== result.type;
-    return isUnexplained ? rejectedEarlier(rejection) : rejection;
+    const rejection = rejectionResponse(name, charge, result, reply);
+    if (!reply.isReplay) return rejection;
+    const isExplained =
+      result.type !== 'out of bounds' ||
+      applyOperation(result.value, boundsAt(charge, time), time).type === result.type;
+    return rejectedEarlier(rejection, 'Idempotency-Key', isExplained);
   }
   // The first attempt may have saturated, although its retry wouldn't.
   const saturates = add.saturates || result.applied !== add.amount;

@@ -17,6 +17,7 @@ import {
   quotasOf,
   rateLimitHeaders,
   remainingIn,
+  type Timing,
 } from '../../../service/api/quotas.ts';
 import { type Headers, type HttpResponse, NO_HEADERS, problem } from '../response.ts';
 import { heldOf, type NodeInfo, planUnknownResponse, readResponse, type ValueResponse } from './values.ts';
@@ -114,10 +115,15 @@ export function quotaResponse(
   };
 }
 
-export function rejectionResponse(name: string, charge: Charge, result: Rejected, now: number): HttpResponse {
+export function rejectionResponse(
+  name: string,
+  charge: Charge,
+  result: Rejected,
+  timing: Timing,
+): HttpResponse {
   const { min, max, plan } = charge;
   const { type, value } = result;
-  const { code, reason, headers, policies } = explainRejection(charge, result, now);
+  const { code, reason, headers, policies } = explainRejection(charge, result, timing);
   const bounds = { ...(min === null ? {} : { min: `${min}` }), ...(max === null ? {} : { max: `${max}` }) };
   const known = type === 'too large' ? {} : { value: `${value.total}`, held: heldOf(value) };
   const violated = code === 'quota-exceeded' ? { 'violated-policies': policies } : {};
