@@ -1,0 +1,288 @@
+"""Runs work under holds: places them, keeps them live while it runs, and then commits or voids them."""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import logging
+import operator
+import random
+import threading
+import time
+from collections.abc import Callable, Coroutine, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, TypeVar
+
+from . import _loop
+from ._arguments import MAX_DIGITS, Charge, digits, duration_text
+from ._cluster import Cluster, Request
+from ._errors import HoldEnded, NotCounted, QuorateError, Unknown
+from ._operations import admission, check, hold_request, new_id, place, placement, placement_of_all
+
+T = TypeVar("T")
+
+MAX_JOBS = 10_000
+"""The most jobs that can be running or unsettled. A commit is never dropped for lack of room, so new jobs fail."""
+MAX_JOBS_FOR_VOIDS = 1_000
+"""With more jobs than this, a void isn't retried, so that it can't take a commit's room. Its hold then expires."""
+SETTLE_SECONDS = 3600
+"""How long a commit is retried, and how long the cluster remembers a job's hold."""
+RETRIES_PER_SECOND = 200
+"""In an outage, the pauses between retries grow with the number of jobs, to keep their total rate near this."""
+
+log = logging.getLogger("quorate")
+
+
+@dataclass(frozen=True)
+class FailedCommit:
+    """A commit that the client has given up.
+
+    It may have been counted, but `commit(name, id, amount, force=True)` never counts it twice. That works until an hour
+    after the hold's expiry.
+    """
+
+    name: str
+    id: str
+    amount: int
+
+
+OnCommitFailed = Callable[[FailedCommit, QuorateError], object]
+
+
+def log_failed_commit(commit: FailedCommit, error: QuorateError) -> None:
+    log.error("gave up on commit(%r, %r, %d, force=True): %s", commit.name, commit.id, commit.amount, error)
+
+
+class Job:
+    """Work that runs under holds, in a `with` or an `async with` block. `holding` and `holding_all` create it.
+
+    Entering the block places the holds. If that raises, such as `OverLimit`, the block doesn't run, and nothing is
+    counted. The client extends the holds while the block runs.
+
+    When the block ends, the last `report` is counted, even after an exception or a cancellation, and even beyond the
+    hold and the limits, because the work is done. Without a report, the whole amount is counted, or nothing if the
+    block raised. If the cluster is unavailable then, the block exits after the client's timeout, and the client keeps
+    retrying in the background for an hour. If the process is killed, the holds expire, and nothing is counted.
+
+    Attributes:
+        id: The ID of the holds.
+        headers: The RateLimit headers as of the placement, if there is only one counter.
+        values: Each counter's value after its commit or void, once that is confirmed.
+    """
+
+    def __init__(self, jobs: Callable[[], Jobs], charges: Sequence[Charge], ttl: float, is_check: bool = False) -> None:
+        self.id = new_id()
+        self.headers: dict[str, str] = {}
+        self.values: dict[str, int] = {}
+        self._jobs, self._charges, self._ttl, self._is_check = jobs, tuple(charges), ttl, is_check
+        self._amounts = {charge.name: operator.index(charge.amount) for charge in charges}
+        self._reports: dict[str, int] = {}
+        self._lock = threading.Lock()
+        self._has_ended = False
+        self._ended = asyncio.Event()
+        self._abandoned = asyncio.Event()  # Set if the client is closed before the holds are settled.
+        self._placed: concurrent.futures.Future[None] = _loop.uncancelable_future()
+        self._settled: concurrent.futures.Future[None] | None = None
+
+    def report(self, amount: int, name: str | None = None) -> None:
+        """Sets the total that the block has used so far. It doesn't block, so call it for every chunk of a stream.
+
+        Args:
+            name: The counter that the amount is for. Without it, the amount is for all of them, which is allowed only
+                if their holds are equal, because they might otherwise count different things.
+
+        Raises:
+            TypeError, ValueError: The report is invalid. It still shows that work was done, so each counter without a
+                valid report is charged its whole hold.
+            RuntimeError: The block has ended.
+        """
+        with self._lock:
+            if self._has_ended:
+                raise RuntimeError("the job has ended, so report inside its block")
+            try:
+                self._reports |= self._checked(operator.index(amount), name)
+            except (TypeError, ValueError):
+                self._reports = self._amounts | self._reports
+                raise
+
+    def _checked(self, amount: int, name: str | None) -> dict[str, int]:
+        if name is None and len(set(self._amounts.values())) > 1:
+            raise ValueError("the holds have different amounts, so a report must name its counter")
+        if name is not None and name not in self._amounts:
+            raise ValueError(f"the job has no hold on {name!r}")
+        names = list(self._amounts) if name is None else [name]
+        if amount * self._amounts[names[0]] < 0 or abs(amount) >= 10**MAX_DIGITS:
+            raise ValueError(f"the amount must have the sign of the hold, and at most {MAX_DIGITS} digits")
+        return dict.fromkeys(names, amount)
+
+    def __enter__(self) -> Job:
+        try:
+            self._start()
+            self._placed.result()
+        except BaseException:
+            self._end(has_succeeded=False)
+            raise
+        return self
+
+    async def __aenter__(self) -> Job:
+        try:
+            self._start()
+            await asyncio.wrap_future(self._placed)
+        except BaseException:
+            self._end(has_succeeded=False)
+            raise
+        return self
+
+    def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
+        self._end(has_succeeded=failure is None)
+        assert self._settled is not None
+        concurrent.futures.wait([self._settled], self._jobs().patience)
+
+    async def __aexit__(self, failure: type[BaseException] | None, *_: object) -> None:
+        # This comes before any await, because Starlette cancels every await of a request whose client has gone.
+        self._end(has_succeeded=failure is None)
+        assert self._settled is not None
+        settled = asyncio.wrap_future(self._settled)
+        try:
+            await asyncio.wait([settled], timeout=self._jobs().patience)
+        finally:
+            settled.cancel()
+
+    def _start(self) -> None:
+        if self._settled is not None:
+            raise RuntimeError("a job can be entered only once")
+        jobs = self._jobs()
+        self._settled = _loop.submit(lambda: jobs.run(self))
+
+    def _end(self, *, has_succeeded: bool) -> None:
+        with self._lock:
+            if self._has_ended:
+                return
+            self._has_ended = True
+            if has_succeeded:
+                self._reports = self._amounts | self._reports
+        _loop.current_loop().call_soon_threadsafe(self._ended.set)
+
+
+class Jobs:
+    """The jobs of one client. Its methods run on the client's event loop."""
+
+    def __init__(self, cluster: Cluster, on_commit_failed: OnCommitFailed) -> None:
+        self.patience = max(cluster.settings.timeout, cluster.settings.attempt_timeout)
+        self._cluster, self._on_commit_failed = cluster, on_commit_failed
+        self._all: dict[Job, asyncio.Future[None]] = {}
+
+    async def run(self, job: Job) -> None:
+        """Returns once the job's holds are settled or given up."""
+        if len(self._all) >= MAX_JOBS:
+            error = NotCounted("too-many-calls", f"{MAX_JOBS} jobs are running, or their commits are being retried")
+            return job._placed.set_exception(error)
+        self._all[job] = asyncio.get_running_loop().create_future()
+        try:
+            try:
+                sent_at = time.monotonic()
+                job.headers = await self._place(job)
+            except Exception as error:
+                job._placed.set_exception(error)
+                # A hold may be placed, and would then block the customer's balance until it expires.
+                if isinstance(error, (Unknown, HoldEnded)):
+                    await self._settle(job, {})
+                return
+            job._placed.set_result(None)
+            extensions = [asyncio.create_task(self._keep_live(job, name, sent_at)) for name in job._amounts]
+            await job._ended.wait()
+            await asyncio.gather(self._settle(job, job._reports), *extensions)
+        finally:
+            self._all.pop(job).set_result(None)
+
+    async def close(self, timeout: float, *, ends_jobs: bool) -> None:
+        if ends_jobs:
+            for job in self._all:
+                job._end(has_succeeded=False)
+        drained = asyncio.create_task(self._cluster.drain())
+        await asyncio.wait([drained, *self._all.values()], timeout=timeout)
+        drained.cancel()
+        settling = [job for job in self._all if job._has_ended and job._placed.done()]
+        for job in settling:
+            job._abandoned.set()
+        await asyncio.gather(*(self._all[job] for job in settling))
+        await self._cluster.disconnect()
+
+    async def _place(self, job: Job) -> dict[str, str]:
+        cluster, charges = self._cluster, job._charges
+        if job._is_check:
+            return await place(cluster, check(charges[0], job.id, holds=True))
+        if len(charges) == 1:
+            return await place(cluster, _for_job(placement(charges[0], job.id, job._ttl, admission)))
+        await cluster.send(_for_job(placement_of_all(charges, job.id, job._ttl)))
+        return {}
+
+    async def _keep_live(self, job: Job, name: str, sent_at: float) -> None:
+        request = _for_job(hold_request("POST", name, job.id, "extend", ttl=duration_text(job._ttl)))
+        # An extension must get past a frozen node before the hold expires.
+        attempt_timeout = min(self._cluster.settings.attempt_timeout, job._ttl / 6)
+        while True:
+            await _until(job._ended, asyncio.sleep(sent_at + job._ttl / 3 - time.monotonic()))
+            if job._has_ended:
+                return
+            sent_at = time.monotonic()
+            try:
+                await _until(job._ended, self._cluster.send(request, attempt_timeout=attempt_timeout))
+            except HoldEnded as error:
+                # Others can take the room of an expired hold, but the forced commit still counts.
+                if not job._has_ended:
+                    log.warning("a running job lost its hold on %r: %s", name, error)
+                return
+            except QuorateError as error:
+                log.debug("could not extend a hold on %r: %s", name, error)
+
+    async def _settle(self, job: Job, amounts: dict[str, int]) -> None:
+        await asyncio.gather(*(self._settle_hold(job, name, amounts.get(name, 0)) for name in job._amounts))
+
+    async def _settle_hold(self, job: Job, name: str, amount: int) -> None:
+        if amount:
+            request = hold_request("POST", name, job.id, "commit", body=digits(amount), force="")
+        else:
+            request = hold_request("DELETE", name, job.id)
+        deadline = time.monotonic() + SETTLE_SECONDS
+        timeout: float | None = None
+        failure: QuorateError = Unknown("no-response", "the client was closed before the commit had a response")
+        while time.monotonic() < deadline and not job._abandoned.is_set():
+            try:
+                if hold := await _until(job._abandoned, self._cluster.send(_for_job(request), timeout)):
+                    job.values[name] = hold.value
+                    return
+            except QuorateError as error:
+                failure = error
+            if not isinstance(failure, Unknown) or (not amount and len(self._all) > MAX_JOBS_FOR_VOIDS):
+                break
+            timeout = 0  # From now on, each round is one attempt.
+            pause = random.uniform(0.5, 1.5) * max(1, len(self._all) / RETRIES_PER_SECOND)
+            await _until(job._abandoned, asyncio.sleep(pause))
+        if amount:
+            self._give_up(FailedCommit(name, job.id, amount), failure)
+
+    def _give_up(self, commit: FailedCommit, error: QuorateError) -> None:
+        try:
+            self._on_commit_failed(commit, error)
+        except Exception:
+            log.exception("on_commit_failed raised an exception")
+            log_failed_commit(commit, error)
+
+
+def _for_job(request: Request[T]) -> Request[T]:
+    """Each hold is a row on every node, so a job's is kept only for as long as its commit is retried."""
+    return replace(request, headers={"Idempotency-TTL": duration_text(SETTLE_SECONDS)})
+
+
+async def _until(event: asyncio.Event, work: Coroutine[Any, Any, T]) -> T | None:
+    """Returns the result of `work`, or cancels it and returns None once `event` is set."""
+    task, interruption = asyncio.create_task(work), asyncio.create_task(event.wait())
+    await asyncio.wait([task, interruption], return_when=asyncio.FIRST_COMPLETED)
+    interruption.cancel()
+    if task.done():
+        return task.result()
+    task.cancel()
+    # If it fails instead, asyncio would log that its error was never retrieved.
+    task.add_done_callback(lambda _: task.cancelled() or task.exception())
+    return None
