@@ -9,29 +9,24 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { setDefaultCACertificates } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { parse } from 'yaml';
-import { quorate } from './app/cli/quorate.ts';
+import { hasGo, PYTHON, PYTHON_ENV, PYTHON_SETUP, pythonWith } from './client/toolchains.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './cluster/processes.ts';
 import { temporaryDirectory } from './consensus/store/temporary.ts';
 import { slow } from './extent.ts';
-import { blocksOf, sessionOf } from './markdown.ts';
+import { sessionOf } from './markdown.ts';
 
 const root = join(import.meta.dirname, '..');
 const sections = readFileSync(join(root, 'examples/README.md'), 'utf8').split(/^## /m);
 const section = (title: string) => sections.find((one) => one.startsWith(title)) ?? '';
 
-const needs = (tool: string, ...args: string[]) =>
-  spawnSync(tool, args).status === 0 ? test.serial : test.serial.skip;
-const pythonTest = needs('python3', '--version');
-const goTest = needs('go', 'version');
-const curlTest = needs('curl', '--version');
-/** Debian's packages are not visible to another Python that comes first in PATH. */
-const fastApiPython = ['python3', '/usr/bin/python3'].find(
-  (python) => spawnSync(python, ['-c', 'import fastapi, uvicorn']).status === 0,
-);
-const fastApiTest = fastApiPython === undefined ? test.serial.skip : curlTest;
+const needs = (isPresent: boolean) => (isPresent ? test.serial : test.serial.skip);
+const pythonTest = needs(PYTHON !== null);
+const goTest = needs(hasGo);
+const curlTest = needs(spawnSync('curl', ['--version']).status === 0);
+const fastApiPython = pythonWith('fastapi', 'httpx', 'uvicorn');
+const fastApiTest = fastApiPython === null ? test.serial.skip : curlTest;
 
 const [closedPort] = await freePorts(1);
 const DEAD_NODE = `http://127.0.0.1:${closedPort}`;
@@ -86,10 +81,11 @@ function assertFailedOver(t: ExecutionContext, attempts: ReadonlyMap<string, rea
 /** Runs a script in a copy of examples/, with standard error merged into the output. */
 async function shell(t: ExecutionContext, script: string, nodes: string, input = '') {
   const cwd = await temporaryDirectory(t);
-  await cp(join(root, 'examples'), join(cwd, 'examples'), { recursive: true });
+  for (const directory of ['examples', 'clients/go'])
+    await cp(join(root, directory), join(cwd, directory), { recursive: true });
   // Go keeps its build cache under HOME.
   const env = { PATH: process.env.PATH, HOME: process.env.HOME ?? cwd, QUORATE_NODES: nodes };
-  const child = spawn('sh', ['-euc', `exec 2>&1\n${script}`], { cwd, env });
+  const child = spawn('sh', ['-euc', `exec 2>&1\n${PYTHON_SETUP}\n${script}`], { cwd, env });
   child.stdin.end(input);
   const [output, [code]] = await Promise.all([text(child.stdout), once(child, 'close')]);
   return { output, code };
@@ -116,11 +112,11 @@ async function checkWithFaults(t: ExecutionContext, title: string, expected: Rec
     );
 }
 
-pythonTest('the metering job counts each event once (needs python3)', (t) =>
+pythonTest('the metering job counts each event once (needs httpx)', (t) =>
   checkWithFaults(t, 'A metering job', { 'usage:acme:2026-11': '290', 'usage:acme:2026-12': '10' }),
 );
 
-pythonTest('the metering job skips invalid events and counts the others (needs python3)', async (t) => {
+pythonTest('the metering job skips invalid events and counts the others (needs httpx)', async (t) => {
   const event = (fields: object) =>
     JSON.stringify({ id: 'a', customer: 'müller/eu', time: '2026-01-01T00:00:00Z', units: 1, ...fields });
   const invalid = [
@@ -152,14 +148,14 @@ pythonTest('the metering job skips invalid events and counts the others (needs p
   t.is(code, 1);
 });
 
-pythonTest('the metering job stops if no node responds (needs python3)', async (t) => {
+pythonTest('the metering job stops if no node responds (needs httpx)', async (t) => {
   const command = 'python3 examples/python/meter.py --timeout 0 examples/python/events.jsonl';
   const { output, code } = await shell(t, command, DEAD_NODE);
-  t.regex(output, /^stopped: .*ConnectionRefusedError.*\nIt is safe to run the job again/);
+  t.regex(output, /^stopped: .*ConnectError.*\nIt is safe to run the job again/);
   t.is(code, 2);
 });
 
-pythonTest('the metering job stops if QUORATE_NODES is invalid (needs python3)', async (t) => {
+pythonTest('the metering job stops if QUORATE_NODES is invalid (needs httpx)', async (t) => {
   const command = 'python3 examples/python/meter.py examples/python/events.jsonl';
   const { output, code } = await shell(t, command, '127.0.0.1:7777');
   t.regex(output, /^stopped: a node must be a URL/);
@@ -167,37 +163,13 @@ pythonTest('the metering job stops if QUORATE_NODES is invalid (needs python3)',
   t.is(code, 2);
 });
 
-slow(pythonTest)('the token budget commits each call once (needs python3)', (t) =>
+slow(pythonTest)('the token budget commits each call once (needs httpx)', (t) =>
   checkWithFaults(t, 'A token budget', { 'tokens:ann': '2400' }),
 );
 
 goTest('the ticket sale sells each order once (needs go)', (t) =>
   checkWithFaults(t, 'A ticket sale', { 'concert:seats': '10', 'concert:revenue': '250' }),
 );
-
-for (const [check, language, command] of [
-  [
-    pythonTest,
-    'Python',
-    `cd examples/python; python3 -c 'import quorate; quorate.Quorate().add("shed", 1, "a")'`,
-  ],
-  [goTest, 'Go', 'go run examples/go/main.go shed 1'],
-] as const)
-  check(`the ${language} client waits for the Retry-After of an overloaded node`, async (t) => {
-    const times: number[] = [];
-    const server = createServer((_, response) => {
-      const headers = { 'Quorate-Error': 'unavailable', 'Quorate-Overloaded': 'true', 'Retry-After': '1' };
-      if (times.push(performance.now()) === 1) response.writeHead(503, headers);
-      response.end('1');
-    });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    t.teardown(() => server.close());
-    t.like(await shell(t, command, `http://127.0.0.1:${(server.address() as AddressInfo).port}`), {
-      code: 0,
-    });
-    const [first = 0, second = 0] = times;
-    t.true(second - first >= 1_000);
-  });
 
 curlTest('the Express app charges each request once, and reports the quota (needs curl)', async (t) => {
   const { nodes, attempts } = await faultyNodes(t);
@@ -225,50 +197,16 @@ curlTest('the Express app charges each request once, and reports the quota (need
   assertFailedOver(t, attempts);
 });
 
-pythonTest("the Python client's introduction counts each write once (needs python3)", async (t) => {
-  const { nodes, attempts } = await faultyNodes(t);
-  const [program] = blocksOf(section('The Python client'), 'python');
-  const result = await shell(t, 'cd examples/python; python3 -', nodes, program);
-  t.deepEqual(result, { output: `${25_000_000 + 5_000 - 1 - 1_200}\n`, code: 0 });
-  assertFailedOver(t, attempts);
-});
-
-pythonTest('the Python client verifies certificates, and sends its token (needs python3)', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const [ca, tokens, file] = [
-    join(directory, 'ca.pem'),
-    join(directory, 'tokens'),
-    join(directory, '127.0.0.1'),
-  ];
-  await quorate('certs', '--dir', directory, '127.0.0.1');
-  const token = (await quorate('tokens', 'add', 'app', '--admin', '--file', tokens)).output.trim();
-  setDefaultCACertificates([readFileSync(ca, 'utf8')]);
-  const tls = ['--tls-cert', `${file}.pem`, '--tls-key', `${file}-key.pem`, '--tls-ca', ca];
-  const secured = await (await ProcessCluster.spawn(1, [...tls, '--tokens', tokens])).configure(token);
-  t.teardown(() => secured.dispose());
-  const add = async (variables: string) => {
-    const program = `import quorate
-client = quorate.Quorate(timeout=0, attempt_timeout=60)
-client.value("a")
-client.enforce("a", 7, fail_open=False, limit="7/1d")
-print(client.value("a"))`;
-    return (await shell(t, `cd examples/python; ${variables} python3 -`, `${secured.nodes[0]?.url}`, program))
-      .output;
-  };
-  t.regex(await add(`QUORATE_TOKEN=${token}`), /Outage: .*CERTIFICATE_VERIFY_FAILED/);
-  t.regex(await add(`QUORATE_TLS_CA=${ca}`), /Rejected: token-needed/);
-  t.is(await add(`QUORATE_TLS_CA=${ca} QUORATE_TOKEN=${token}`), '7\n');
-});
-
 /** Starts the FastAPI app. `call` sends a GET, or a POST if it has a body, as the customer Globex. */
 async function startApi(t: ExecutionContext, nodes: string, timeout = 60) {
   const [port] = await freePorts(1);
   const host = `127.0.0.1:${port}`;
-  const args = ['-B', '-m', 'uvicorn', '--app-dir', 'examples/python', 'api:app', '--port', `${port}`];
+  const args = ['-m', 'uvicorn', '--app-dir', 'examples/python', 'api:app', '--port', `${port}`];
   const app = spawn(`${fastApiPython}`, [...args, '--log-level', 'warning'], {
     cwd: root,
     env: {
       PATH: process.env.PATH,
+      ...PYTHON_ENV,
       QUORATE_NODES: nodes,
       QUORATE_TIMEOUT: `${timeout}`,
       WEBHOOK_SECRET: 'secret',
@@ -306,7 +244,7 @@ fastApiTest('without a cluster, the FastAPI app fails open only for search (need
   t.like(await call('/webhooks/payment', payment, 'wrong'), { status: 401 });
 });
 
-/** Freezes the node that the Python client tries first, and waits until the others serve writes. */
+/** Freezes a node, and waits until the others serve writes. */
 async function freezeFirstNode(t: ExecutionContext) {
   const [frozen, ...others] = cluster.nodes;
   frozen?.signal('SIGSTOP');
@@ -364,10 +302,3 @@ fastApiTest(
     t.true(tokens >= 1 && tokens < 100_000, `${tokens} tokens`);
   },
 );
-
-slow(pythonTest)('with a frozen node, the Python client passes its own tests (needs python3)', async (t) => {
-  await freezeFirstNode(t);
-  const command = `PYTHONPATH=examples/python python3 -B '${join(root, 'spec/example_client.py')}'`;
-  const { output, code } = await shell(t, command, NODES);
-  t.is(code, 0, output);
-});

@@ -11,6 +11,7 @@ import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../src/counter/policy/file.ts';
 import { LAUNCHER } from './built.ts';
+import { PYTHON, PYTHON_SETUP } from './client/toolchains.ts';
 import { eventually, freePorts, ProcessCluster } from './cluster/processes.ts';
 import { temporaryDirectory } from './consensus/store/temporary.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
@@ -134,11 +135,11 @@ shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
   await checkSession(t, withPorts(tutorial, await freePorts(3)), clone);
 });
 
-const hasStack = spawnSync('sh', ['-c', 'command -v nginx && command -v python3']).status === 0;
+const hasStack = PYTHON !== null && spawnSync('sh', ['-c', 'command -v nginx']).status === 0;
 const stackTest = hasStack ? shellTest : test.serial.skip;
 
 stackTest(
-  'the walk-through from sign-up to invoice prints what the docs say (needs curl, nginx and python3)',
+  'the walk-through from sign-up to invoice prints what the docs say (needs curl, nginx and httpx)',
   async (t) => {
     const [clone, ports] = [await temporaryDirectory(t), await freePorts(PORTS.length)];
     for (const directory of ['examples/saas', 'examples/python']) {
@@ -147,8 +148,9 @@ stackTest(
         await writeFile(join(clone, directory, file), withPorts(read(join(directory, file)), ports));
     }
     const { script, session } = sessionOf(withPorts(read('docs/billing.md'), ports));
+    const nodes = ports.slice(0, 3).map((port) => `http://127.0.0.1:${port}`);
     // The output goes to a file, because a process that a failed script leaves behind would keep a pipe open.
-    const setup = `exec > output; export TMPDIR="$PWD" QUORATE_NODE=127.0.0.1:${ports[0]}`;
+    const setup = `exec > output; export TMPDIR="$PWD" QUORATE_NODE=127.0.0.1:${ports[0]} QUORATE_NODES=${nodes}; ${PYTHON_SETUP}`;
     const exitCode = await (await startShell(t, `${setup}\n${script}\nwait`, clone)).exitCode;
     const expected = session.split('\n');
     const printed = readFileSync(join(clone, 'output'), 'utf8')

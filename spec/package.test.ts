@@ -61,7 +61,7 @@ test('the package contains only what users need', async (t) => {
   const files = await readdir(join(home, 'dist'));
   t.deepEqual(files.filter((name) => name !== 'assets' && !name.endsWith('.chunk.mjs')).sort(), [
     'child.mjs',
-    'clients',
+    'client',
     'embedded.mjs',
     'licenses.txt',
     'quorate.mjs',

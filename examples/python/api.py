@@ -8,14 +8,14 @@ import hmac
 import logging
 import os
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 
 from fastapi import Depends, FastAPI, Header, HTTPException, Request, Response
 from fastapi.responses import JSONResponse, StreamingResponse
 from pydantic import BaseModel, Field
 from starlette.types import Receive, Scope, Send
 
-from quorate import AsyncQuorate, Hold, OverLimit, Rejected, Unknown
+from quorate import AsyncQuorate, Job, NotCounted, OverLimit, QuorateError
 
 API_KEYS = {"key-1": "acme", "key-2": "globex"}  # Stands in for your database.
 WEBHOOK_SECRET = os.environ["WEBHOOK_SECRET"]
@@ -27,9 +27,12 @@ quorate = AsyncQuorate(timeout=float(os.environ.get("QUORATE_TIMEOUT", 5)), atte
 
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
-    # Without a policy, a hold would limit nothing. This raises `Rejected` then, so the app doesn't start.
-    with suppress(Unknown):
+    # Without a policy, a hold would limit nothing. This raises then, so the app doesn't start.
+    try:
         await quorate.plan("org:startup-check")
+    except QuorateError as error:
+        if not error.outage:
+            raise
     yield
     await quorate.close()
 
@@ -40,12 +43,14 @@ app.router.lifespan_context = lifespan  # From FastAPI 0.93 on, pass it to the c
 
 @app.exception_handler(OverLimit)
 async def too_many_requests(_: Request, error: OverLimit) -> Response:
-    return JSONResponse({"error": error.code}, 429, error.headers)
+    return JSONResponse({"error": error.code}, 429, dict(error.headers))
 
 
-@app.exception_handler(Unknown)
-async def unavailable(_: Request, error: Unknown) -> Response:
-    logging.warning("the cluster is unavailable: %s", error)
+@app.exception_handler(QuorateError)
+async def unavailable(_: Request, error: QuorateError) -> Response:
+    logging.warning("a call to the cluster failed: %s", error)
+    if error.status is not None:  # A node has turned the call away, so a retry won't help.
+        return JSONResponse({"error": "internal-error"}, 500)
     return JSONResponse({"error": "unavailable"}, 503, {"Retry-After": "1"})
 
 
@@ -60,7 +65,12 @@ def costs(amount: int, *, fail_open: bool):
     """Returns a dependency that charges each request. While the cluster is unavailable, `fail_open` admits them all."""
 
     async def enforce(response: Response, name: str = Depends(customer)) -> None:
-        response.headers.update(await quorate.enforce(name, amount, fail_open=fail_open))
+        try:
+            response.headers.update(await quorate.enforce(name, amount))
+        except QuorateError as error:
+            if not (error.outage and fail_open):
+                raise
+            logging.warning("admitted a request without checking its plan: %s", error)
 
     return Depends(enforce)
 
@@ -73,7 +83,7 @@ async def search():
 @app.get("/balance")
 async def balance(name: str = Depends(customer)):
     quota = await quorate.quota(name)
-    return {"plan": quota["plan"], "remaining": quota["remaining"]}
+    return {"plan": quota.plan, "remaining": quota.remaining}
 
 
 class Prompt(BaseModel):
@@ -88,36 +98,36 @@ async def generate(prompt: Prompt) -> AsyncIterator[str]:
         yield f"{word} "
 
 
-async def metered(prompt: Prompt, hold: Hold) -> AsyncIterator[str]:
+async def metered(prompt: Prompt, job: Job) -> AsyncIterator[str]:
     """Reports each token, so a call that fails or is abandoned halfway pays for exactly what was generated."""
     tokens = 0
     async for token in generate(prompt):
         tokens += 1
-        hold.report(tokens * TOKEN_PRICE)
+        job.report(tokens * TOKEN_PRICE)
         yield token
 
 
 @app.post("/complete")
 async def complete(prompt: Prompt, name: str = Depends(customer)):
     """Calls the model only if the customer can pay for `max_tokens`. Without the cluster, it fails closed."""
-    async with quorate.holding(name, prompt.max_tokens * TOKEN_PRICE) as hold:
+    async with quorate.holding(name, prompt.max_tokens * TOKEN_PRICE) as job:
         tokens = [token async for token in generate(prompt)]
-        hold.report(len(tokens) * TOKEN_PRICE)
-    return JSONResponse({"text": "".join(tokens).strip()}, headers=hold.headers)
+        job.report(len(tokens) * TOKEN_PRICE)
+    return JSONResponse({"text": "".join(tokens).strip()}, headers=job.headers)
 
 
 class MeteredStream(StreamingResponse):
     """A stream is sent after its endpoint has returned, so the hold has to enclose the response instead."""
 
-    def __init__(self, prompt: Prompt, hold: Hold) -> None:
-        super().__init__(metered(prompt, hold), media_type="text/plain")
-        self.hold = hold
+    def __init__(self, prompt: Prompt, job: Job) -> None:
+        super().__init__(metered(prompt, job), media_type="text/plain")
+        self.job = job
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        async with self.hold:
+        async with self.job:
             # A disconnect ends the response without an exception. Before the first token, that must cost nothing.
-            self.hold.report(0)
-            self.headers.update(self.hold.headers)
+            self.job.report(0)
+            self.headers.update(self.job.headers)
             await super().__call__(scope, receive, send)
 
 
@@ -161,7 +171,7 @@ async def on_subscription(event: Subscription):
     """The latest event wins, in whatever order they arrive."""
     try:
         await quorate.set_plan(f"org:{event.org}", plan=event.plan, revision=event.changed_at_ms)
-    except Rejected as error:
+    except NotCounted as error:
         if error.code != "plan-superseded":
             raise
     return {"received": True}

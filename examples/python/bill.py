@@ -11,10 +11,11 @@ import os
 import sqlite3
 import sys
 from collections import Counter, defaultdict
+from dataclasses import replace
 from datetime import datetime, timedelta, timezone
 from decimal import ROUND_HALF_UP, Decimal, getcontext
 
-from quorate import Quorate, Rejected, Unknown
+from quorate import Quorate, QuorateError
 
 # What paid for the usage: the plan's allowance, prepaid credits, or neither.
 PARTS = ("included", "credited", "over")
@@ -27,7 +28,7 @@ EPOCH = "1970-01-01T00:00:00.000Z"
 
 
 def timestamp(text):
-    """Converts an ISO 8601 time to the report's format, which sorts as text."""
+    """Converts an ISO 8601 time to UTC, in a format that sorts as text."""
     moment = datetime.fromisoformat(text.replace("Z", "+00:00"))
     if moment.tzinfo is None:
         raise ValueError("a time must have a UTC offset")
@@ -51,22 +52,22 @@ def create_tables(database):
 
 def billable_rows(database, prefix, report):
     """Only the policy's billing unit has plans. The rows of other units repeat the same usage, for charts."""
-    rows = [row for row in report if row["unit"] == "month" or row["plan"]]
+    rows = [row for row in report if row.unit == "month" or row.plan]
     other_units = "SELECT 1 FROM invoices WHERE unit != 'month' AND instr(name, ?) = 1"
-    if any(row["unit"] != "month" for row in rows) or database.execute(other_units, [prefix]).fetchone():
-        return [row for row in rows if row["plan"]]
+    if any(row.unit != "month" for row in rows) or database.execute(other_units, [prefix]).fetchone():
+        return [row for row in rows if row.plan]
     # Nothing else bills these months, as after an import from version 1. Skipping them could lose money, so they need a price.
-    return [{**row, "plan": row["plan"] or "none"} for row in rows]
+    return [replace(row, plan=row.plan or "none") for row in rows]
 
 
 def final_usage(rows):
     """Returns the usage of the periods that end before any unfinished one does, and whether those are all."""
     usage, unfinished = defaultdict(Counter), set()
     for row in rows:
-        start, end = timestamp(row["start"]), timestamp(row["end"])
+        start, end = timestamp(row.start.isoformat()), timestamp(row.end.isoformat())
         # A fixed TTL can split a period into several rows.
-        usage[row["name"], row["plan"], start, end, row["unit"]].update({part: row[part] for part in PARTS})
-        if not row["final"]:
+        usage[row.name, row.plan, start, end, row.unit].update({part: getattr(row, part) for part in PARTS})
+        if not row.final:
             unfinished.add(end)
     if not unfinished:
         return usage, True
@@ -93,7 +94,7 @@ def bill(database, quorate, prefix, until, prices):
         since = position[0] if position else EPOCH
         if since >= until:
             return [], True
-        report = quorate.usage_report(prefix=prefix, ended=f"{since}..{until}")
+        report = quorate.usage_report(prefix=prefix, ended=(since, until))
         usage, is_complete = final_usage(billable_rows(database, prefix, report))
         invoices = [invoice(*period, parts, prices) for period, parts in sorted(usage.items())]
         database.executemany("INSERT INTO invoices VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", invoices)
@@ -120,9 +121,10 @@ def main():
         database = sqlite3.connect(args.database, timeout=600, isolation_level=None)
         create_tables(database)
         invoices, is_complete = bill(database, quorate, args.prefix, args.until, dict(args.price))
-    except (Rejected, Unknown, sqlite3.Error) as error:
+    except (QuorateError, sqlite3.Error) as error:
         print(f"nothing was billed: {error}", file=sys.stderr)
-        return os.EX_TEMPFAIL if isinstance(error, Unknown) else 1
+        # Without a status, the call ran out of time.
+        return os.EX_TEMPFAIL if isinstance(error, QuorateError) and error.status is None else 1
     csv.writer(sys.stdout, lineterminator="\n").writerows(invoices)
     if not is_complete:
         print("some periods still have holds, so they are not billed yet", file=sys.stderr)

@@ -2,7 +2,7 @@
 
 import sys
 
-from quorate import OverLimit, Quorate
+from quorate import Bounds, OverLimit, Quorate
 
 COUNTER = "tokens:ann"
 MAX_TOKENS = 8_000
@@ -14,9 +14,9 @@ def ask_model(prompt):
 
 
 try:
-    with Quorate().holding(COUNTER, MAX_TOKENS, limit="10000/1d") as hold:
+    with Quorate().holding(COUNTER, MAX_TOKENS, Bounds(limit="10000/1d")) as job:
         answer, tokens = ask_model("What is the capital of France?")
-        hold.report(tokens)
+        job.report(tokens)
 except OverLimit as error:
     sys.exit(str(error))
-print(f"{answer} ({tokens} tokens, {hold.value} in total)")
+print(f"{answer} ({tokens} tokens, {job.values.get(COUNTER)} in total)")

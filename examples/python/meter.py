@@ -7,8 +7,9 @@ import argparse
 import json
 import sys
 from datetime import datetime, timezone
+from urllib.parse import quote
 
-from quorate import Quorate, Rejected, Unknown
+from quorate import Mismatch, NotCounted, Quorate, QuorateError
 
 
 def parse(line):
@@ -26,7 +27,8 @@ def parse(line):
     moment = datetime.fromisoformat(time.replace("Z", "+00:00"))
     if moment.tzinfo is None:
         raise ValueError("time must have a UTC offset")
-    return f"usage:{customer}:{moment.astimezone(timezone.utc):%Y-%m}", units, key
+    # Percent-encoding makes any ID a valid key, even one with a line break.
+    return f"usage:{customer}:{moment.astimezone(timezone.utc):%Y-%m}", units, quote(key, safe="")
 
 
 def meter(quorate, lines):
@@ -37,18 +39,18 @@ def meter(quorate, lines):
             continue
         try:
             counter, units, key = parse(line)
-            quorate.add(counter, units, key)
+            quorate.add(counter, units, key=key)
             # With a message queue, acknowledge the message here.
             counters.add(counter)
-        except (KeyError, TypeError, ValueError, OverflowError, Rejected) as error:
+        except (KeyError, TypeError, ValueError, OverflowError, Mismatch, NotCounted) as error:
             # 400 is an invalid name or ID, and 422 is an ID that was used with another amount. Any other
             # rejection, such as a missing token, is not the event's fault.
-            if isinstance(error, Rejected) and error.status not in (400, 422):
+            if isinstance(error, QuorateError) and error.status not in (400, 422):
                 raise
             print(f"skipped line {number}: {type(error).__name__}: {error}", file=sys.stderr)
             skipped += 1
     for counter in sorted(counters):
-        print(counter, quorate.value(counter))
+        print(counter, quorate.consistent_value(counter))
     return skipped
 
 
@@ -60,7 +62,7 @@ def main():
     try:
         with sys.stdin.buffer if args.file == "-" else open(args.file, "rb") as lines:
             return 1 if meter(Quorate(timeout=args.timeout), lines) else 0
-    except (OSError, ValueError, Rejected, Unknown) as error:
+    except (OSError, ValueError, QuorateError) as error:
         print(f"stopped: {error}\nIt is safe to run the job again with the same events.", file=sys.stderr)
         return 2
 

@@ -7,7 +7,7 @@ import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 
-from quorate import OverLimit, Quorate, Rejected, Unknown
+from quorate import OverLimit, Quorate, QuorateError, Unknown
 
 quorate = Quorate()
 
@@ -24,12 +24,12 @@ def export(headers, query):
         return 400, "rows must be a number below a billion"
     customer, key = headers["X-Customer"], headers["X-Request-Id"]
     try:
-        quorate.add(f"exports:{customer}", 1, key)
-        quorate.add(f"api:{customer}", int(rows), key)
-    except Rejected as error:
-        return 429 if isinstance(error, OverLimit) else 500, str(error)
+        quorate.add(f"exports:{customer}", 1, key=key)
+        quorate.add(f"api:{customer}", int(rows), key=key)
     except Unknown:
         return 503, "try again later"
+    except QuorateError as error:
+        return 429 if isinstance(error, OverLimit) else 500, str(error)
     return 200, f"{rows} rows"
 
 

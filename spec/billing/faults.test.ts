@@ -215,7 +215,7 @@ function judge(t: ExecutionContext, customers: readonly Customer[], invoices: re
   );
 }
 
-const reason = hasPython ? missing() : 'missing python3';
+const reason = hasPython ? missing() : 'missing Python with httpx';
 if (reason === null) {
   test.serial(
     'plan changes bind, limits hold and bills add up through a kill, a partition and a pause',

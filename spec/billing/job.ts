@@ -1,12 +1,13 @@
 /** Runs the billing job of docs/billing.md. */
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { text } from 'node:stream/consumers';
+import { PYTHON, PYTHON_ENV } from '../client/toolchains.ts';
 
 export const EXAMPLES = join(import.meta.dirname, '../../examples');
-export const hasPython = spawnSync('python3', ['-c', 'import sqlite3']).status === 0;
+export const hasPython = PYTHON !== null;
 
 export type Invoice = Readonly<Record<'name' | 'plan' | 'start' | 'end' | 'used' | 'amount', string>>;
 
@@ -24,8 +25,8 @@ export interface Job {
 export async function runJob({ database, url, plans, until, killAfterMs }: Job) {
   const prices = plans.map((plan) => (plan.includes('=') ? plan : `${plan}=0.005`));
   const options = ['--timeout', '0', '--until', new Date(until).toISOString(), '--price', ...prices];
-  const child = spawn('python3', ['-B', join(EXAMPLES, 'python/bill.py'), database, 'api:', ...options], {
-    env: { PATH: process.env.PATH, QUORATE_NODES: url },
+  const child = spawn(`${PYTHON}`, [join(EXAMPLES, 'python/bill.py'), database, 'api:', ...options], {
+    env: { PATH: process.env.PATH, ...PYTHON_ENV, QUORATE_NODES: url },
     timeout: killAfterMs,
     killSignal: 'SIGKILL',
   });

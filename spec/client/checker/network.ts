@@ -29,6 +29,26 @@ async function cutOff(response: Response, random: SeededRandom): Promise<Respons
   return new Response(text.slice(0, random.below(text.length)), response);
 }
 
+/** The faults that a test can order. After all but `stuck`, the node has applied the request. */
+const SCRIPTED = {
+  'response lost': () => Promise.reject(reset()),
+  /** The response is lost, and the network goes down. */
+  outage: () => Promise.reject(reset()),
+  /** The request arrives when the network heals. */
+  stuck: () => Promise.reject(reset()),
+  'cut off': async (whole: Response) => new Response((await whole.text()).slice(0, -1), whole),
+  '520': () => {
+    const headers = { 'Quorate-Error': 'outcome-unknown', 'Counter-Outcome': 'unknown' };
+    return Response.json({ code: 'outcome-unknown', detail: 'not confirmed' }, { status: 520, headers });
+  },
+  "a proxy's 409": () => new Response('the request was canceled', { status: 409 }),
+  "a proxy's 200": () => new Response('<html>Down for maintenance</html>'),
+};
+
+export type ScriptedFault = keyof typeof SCRIPTED;
+
+const reset = () => new TypeError('fetch failed', { cause: { code: 'ECONNRESET' } });
+
 export class Network {
   /** While this is set, connections are refused. */
   isDown = false;
@@ -39,6 +59,8 @@ export class Network {
   #faultRate: number;
   readonly #healed = Promise.withResolvers<void>();
   readonly #inFlight: Promise<unknown>[] = [];
+  readonly #script: { readonly fault: ScriptedFault; readonly meanwhile?: (() => unknown) | undefined }[] =
+    [];
 
   /** `distanceMs` is how far apart the nodes claim to be. */
   constructor(random: SeededRandom, faultRate: number, distanceMs = 0) {
@@ -65,6 +87,14 @@ export class Network {
     };
     const aborted = () =>
       new Promise<never>((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)));
+    const scripted = request.method === 'GET' ? undefined : this.#script.shift();
+    if (scripted !== undefined) {
+      this.isDown = scripted.fault === 'outage';
+      const delivered = deliver(scripted.fault === 'stuck' ? this.#healed.promise : undefined);
+      const response = scripted.fault === 'stuck' ? new Response() : await delivered;
+      await scripted.meanwhile?.();
+      return SCRIPTED[scripted.fault](response);
+    }
     if (!random.chance(this.#faultRate)) return Promise.race([deliver(), aborted()]);
 
     const fault = random.pick(FAULTS);
@@ -88,8 +118,18 @@ export class Network {
     }
     if (random.chance(0.3)) return aborted();
     if (random.chance(0.3)) return new Response('a proxy timed out', { status: random.pick([408, 504]) });
-    throw new TypeError('fetch failed', { cause: { code: 'ECONNRESET' } });
+    throw reset();
   };
+
+  /** Makes the next write that has no such order fail. `meanwhile` runs before the client learns of it. */
+  failNextWrite(fault: ScriptedFault, meanwhile?: () => unknown): void {
+    this.#script.push({ fault, meanwhile });
+  }
+
+  /** How many of those orders are still waiting for a write. */
+  get pendingFaults(): number {
+    return this.#script.length;
+  }
 
   /** Delivers all requests and duplicates that are still on their way, and waits for their responses. */
   async heal(): Promise<void> {
