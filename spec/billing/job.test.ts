@@ -1,4 +1,5 @@
 /** Gives the billing job the reports that a real cluster produces only by chance. */
+import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -15,12 +16,15 @@ const row = (name: string, end: number, used = '1', final = true) => ({
   name,
   plan: 'pro' as string | null,
   unit: 'month',
+  zone: 'UTC',
   start: day(1),
   end: day(end),
   used,
   included: used,
   credited: '0',
   over: '0',
+  held: '0',
+  open: false,
   final,
 });
 const line = (
@@ -43,7 +47,8 @@ async function serveReport(t: ExecutionContext, rows: readonly ReturnType<typeof
     const query = new URL(`http://node${request.url}`).searchParams;
     const [from = '', to = ''] = query.get('ended')?.split('..') ?? [];
     const lines = rows.filter(({ end }) => from < end && end <= to).map((one) => `${JSON.stringify(one)}\n`);
-    const trailer = query.has('trailer') ? `{"rows":${lines.length}}\n` : '';
+    const proof = { rows: lines.length, sha256: hash('sha256', lines.join('')) };
+    const trailer = query.has('trailer') ? `${JSON.stringify(proof)}\n` : '';
     response.end(report.isTruncated ? lines[0] : lines.join('') + trailer);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');

@@ -436,4 +436,4 @@ class Middleware(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(warnings="ignore")  # Most tests leave their client open.

@@ -183,7 +183,8 @@ class Jobs:
                 sent_at = time.monotonic()
                 job.headers = await self._place(job)
             except Exception as error:
-                job._placed.set_exception(error)
+                # The caller must not get this frame. Clearing it, as unittest's assertRaises does, would end the task.
+                job._placed.set_exception(error.with_traceback(None))
                 # A hold may be placed, and would then block the customer's balance until it expires.
                 if isinstance(error, (Unknown, HoldEnded)):
                     await self._settle(job, {})
