@@ -22,7 +22,7 @@ import type {
 } from '../../service/api/execute.ts';
 import { type FailureOutcome, outcomeOfFailure } from '../../service/api/outcome.ts';
 import { planUnknown } from '../../service/api/policies.ts';
-import { retryTimeOf, secondsToWait, type Timing } from '../../service/api/quotas.ts';
+import { type ReplyTiming, retryTimeOf, secondsToWait } from '../../service/api/quotas.ts';
 import { isolated } from '../../service/api/reasons.ts';
 import type { Api } from '../../service/api/service.ts';
 import type { Keyspace } from './keyspace.ts';
@@ -323,7 +323,7 @@ export function overLimit(
   reason: string,
   charge: Resolved | undefined,
   result: Rejected,
-  timing: Timing,
+  timing: ReplyTiming,
 ): string {
   const seconds = secondsToWait(
     charge === undefined ? null : retryTimeOf(charge, result, timing.time),

@@ -20,7 +20,7 @@ import type {
 } from './execute.ts';
 import { holdKey, type KeyName, requestKey, withKey } from './keys.ts';
 import { accountRead, logUnknownPlan, planUnknown } from './policies.ts';
-import { admissionFailure, type Charge, explainRejection, type Timing } from './quotas.ts';
+import { admissionFailure, type Charge, explainRejection, type ReplyTiming } from './quotas.ts';
 import { isolated, unavailable } from './reasons.ts';
 import type { Api } from './service.ts';
 
@@ -284,7 +284,7 @@ function queried(gateway: Gateway, { counter, add }: GatewayCheck, source: Read)
   return { type: 'judged', verdict, source, bounds, value };
 }
 
-function verdictOf(charge: Charge, reply: Timing & Pick<Decided, 'result' | 'resolved'>): Verdict {
+function verdictOf(charge: Charge, reply: ReplyTiming & Pick<Decided, 'result' | 'resolved'>): Verdict {
   const { result, time, resolved } = reply;
   if (result.type === 'no plan') return { type: 'no plan' };
   if (result.type !== 'counted')

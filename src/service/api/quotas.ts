@@ -224,10 +224,10 @@ export function byUntil(
 }
 
 /** When a reply's result was produced, and whether an earlier attempt decided it. */
-export type Timing = Pick<SuccessfulReply, 'time' | 'startedAt' | 'isReplay'>;
+export type ReplyTiming = Pick<SuccessfulReply, 'time' | 'startedAt' | 'isReplay'>;
 
 /** The Unix time in milliseconds from which a reply's waits count. A replay's `time` can be that of the first attempt. */
-function answeredAt({ time, startedAt = time, isReplay }: Timing): number {
+function answeredAt({ time, startedAt = time, isReplay }: ReplyTiming): number {
   return isReplay ? Math.max(time, startedAt) : time;
 }
 
@@ -235,13 +235,13 @@ function answeredAt({ time, startedAt = time, isReplay }: Timing): number {
  * The seconds that a client should wait for `retryAt`, or null if there is nothing to wait for. A rejection is final for its key,
  * so the wait of a replay must end. Otherwise a client that obeys it would keep retrying that key for as long as it is stored.
  */
-export function secondsToWait(retryAt: number | null, timing: Timing): number | null {
+export function secondsToWait(retryAt: number | null, timing: ReplyTiming): number | null {
   const now = answeredAt(timing);
   return retryAt === null || (timing.isReplay && retryAt <= now) ? null : secondsOf(retryAt - now);
 }
 
 /** Why an addition or a hold was not admitted, with Retry-After and the RateLimit headers. */
-export function explainRejection(charge: Charge, result: Rejected, timing: Timing) {
+export function explainRejection(charge: Charge, result: Rejected, timing: ReplyTiming) {
   const { value } = result;
   const { time: now } = timing;
   const amount = amountOf(charge, value);

@@ -13,7 +13,7 @@ import type { HoldReport, Rejected } from '../../../counter/result.ts';
 import type { AppliedReply, PartResult } from '../../../service/api/execute.ts';
 import { holdKey, withKey } from '../../../service/api/keys.ts';
 import { promisedOutcome } from '../../../service/api/outcome.ts';
-import { admissionFailure, byUntil, secondsToWait, type Timing } from '../../../service/api/quotas.ts';
+import { admissionFailure, byUntil, type ReplyTiming, secondsToWait } from '../../../service/api/quotas.ts';
 import { unavailable } from '../../../service/api/reasons.ts';
 import { invalid } from '../errors.ts';
 import { holdDocs } from '../openapi/holds.ts';
@@ -218,7 +218,7 @@ function holdRejection(
   { name, id }: HoldName,
   operation: HoldOperation,
   result: Rejected,
-  timing: Timing,
+  timing: ReplyTiming,
 ): HttpResponse {
   const { type, value, hold } = result;
   const held = heldOf(value);

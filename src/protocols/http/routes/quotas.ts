@@ -15,9 +15,9 @@ import {
   NO_PLAN,
   type Quota,
   quotasOf,
+  type ReplyTiming,
   rateLimitHeaders,
   remainingIn,
-  type Timing,
 } from '../../../service/api/quotas.ts';
 import { type Headers, type HttpResponse, NO_HEADERS, problem } from '../response.ts';
 import { heldOf, type NodeInfo, planUnknownResponse, readResponse, type ValueResponse } from './values.ts';
@@ -119,7 +119,7 @@ export function rejectionResponse(
   name: string,
   charge: Charge,
   result: Rejected,
-  timing: Timing,
+  timing: ReplyTiming,
 ): HttpResponse {
   const { min, max, plan } = charge;
   const { type, value } = result;
