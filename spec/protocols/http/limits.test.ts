@@ -138,7 +138,7 @@ testBothPaths('Retry-After is the longest wait of all limits that reject a reque
   });
 });
 
-testBothPaths('a retry in a later period gets the first response', async (t, { send, clock }) => {
+testBothPaths('a retry in a later period gets the first result', async (t, { send, clock }) => {
   const retry = async (key: string) => {
     const { status, text, headers } = await send('POST /counter/c?limit=5/day', '4', {
       'Idempotency-Key': key,
@@ -152,7 +152,11 @@ testBothPaths('a retry in a later period gets the first response', async (t, { s
   const first = [await retry('a'), await retry('b')];
   t.like(first, [{ status: 200 }, { status: 409 }]);
   clock.now += 13 * HOUR * 1_000;
-  t.deepEqual([await retry('a'), await retry('b')], first);
+  t.deepEqual(await retry('a'), first[0]);
+  t.like(await retry('b'), {
+    status: 409,
+    headers: { 'quorate-error': 'quota-exceeded', 'retry-after': undefined },
+  });
   t.is((await send('GET /counter/c')).text, '4');
 });
 
