@@ -2,6 +2,7 @@ import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../../s
 import { LoadClient, type LoadResponse } from '../../src/app/cli/load-client.ts';
 import type { PeerClient, SummingPeer } from '../peers/peer.ts';
 import { type Address, openCounting, type RunningResp } from '../peers/resp.ts';
+import { Distance } from './distance.ts';
 import { leaderAmong } from './metrics.ts';
 import type { Tokens } from './tokens.ts';
 
@@ -14,6 +15,8 @@ export interface QuorateOptions {
   /** Additional flags for each node. */
   readonly extraFlags?: readonly string[];
   readonly hasGrpc?: boolean;
+  /** The milliseconds of a round trip between any two nodes. Clients still reach each node directly. */
+  readonly roundTrip?: number;
   /** If set, the nodes require these tokens, and HTTP clients send one. */
   readonly tokens?: Tokens;
   /** The entry point of another checkout to run instead of this code. */
@@ -51,12 +54,20 @@ export async function caughtUp(node: NodeProcess): Promise<void> {
   );
 }
 
+/** The body of a POST /config in which the nodes know each other by the addresses of their proxies. */
+async function configAt(distance: Distance, { nodes }: ProcessCluster): Promise<string> {
+  const ports = await Promise.all(nodes.map(({ url }) => distance.to(Number(new URL(url).port))));
+  return JSON.stringify({ actors: ports.map((port) => `127.0.0.1:${port}`) });
+}
+
 export class RunningQuorate implements SummingPeer {
   readonly cluster: ProcessCluster;
+  readonly #distance: Distance | null;
   readonly #token: string | undefined;
 
-  private constructor(cluster: ProcessCluster, token?: string) {
+  private constructor(cluster: ProcessCluster, distance: Distance | null, token?: string) {
     this.cluster = cluster;
+    this.#distance = distance;
     this.#token = token;
   }
 
@@ -70,7 +81,17 @@ export class RunningQuorate implements SummingPeer {
       ...extraFlags,
     ];
     const cluster = await ProcessCluster.spawn(nodes, flags, false, program, options.before);
-    return new RunningQuorate(await cluster.configure(tokens?.admin), tokens?.client);
+    const distance = options.roundTrip === undefined ? null : new Distance(options.roundTrip);
+    try {
+      await cluster.configure(
+        tokens?.admin,
+        distance === null ? cluster.config : await configAt(distance, cluster),
+      );
+    } catch (error) {
+      distance?.close();
+      throw error;
+    }
+    return new RunningQuorate(cluster, distance, tokens?.client);
   }
 
   get pids(): readonly number[] {
@@ -121,7 +142,7 @@ export class RunningQuorate implements SummingPeer {
   }
 
   stop(): Promise<void> {
-    return this.cluster.dispose();
+    return this.cluster.dispose().finally(() => this.#distance?.close());
   }
 }
 

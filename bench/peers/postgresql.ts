@@ -3,6 +3,7 @@ import { chown, readdir, readFile, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import postgres from 'postgres';
 import { freePorts } from '../../spec/cluster/processes.ts';
+import { Distance } from '../load/distance.ts';
 import type { Peer, PeerClient, SummingPeer } from './peer.ts';
 import { findProgram, run, Servers, type SpawnOptions, startOrStop, versionOf } from './servers.ts';
 
@@ -114,7 +115,7 @@ async function sumAt(port: number, prefix: string): Promise<bigint> {
   }
 }
 
-async function start(directory: string, add: Add): Promise<SummingPeer> {
+async function start(directory: string, add: Add, roundTrip?: number): Promise<SummingPeer> {
   const path = await program();
   if (path === null) throw new Error('PostgreSQL is not installed');
   // The tools are next to the real binary, not next to a symlink to it.
@@ -145,7 +146,8 @@ async function start(directory: string, add: Add): Promise<SummingPeer> {
       user,
     );
 
-  return startOrStop(servers, async () => {
+  const distance = roundTrip === undefined ? null : new Distance(roundTrip);
+  const running = startOrStop(servers, async () => {
     const primary = join(directory, 'primary');
     await run(
       tool('initdb'),
@@ -161,9 +163,11 @@ async function start(directory: string, add: Add): Promise<SummingPeer> {
     const sql = connection(port);
     try {
       await servers.until('the primary', () => sql`SELECT`);
+      // A standby streams from the address that it was cloned from.
+      const source = (await distance?.to(port)) ?? port;
       await Promise.all(
         STANDBYS.map(async (name, index) => {
-          const from = ['-h', '127.0.0.1', '-p', String(port), '-U', 'postgres', '--checkpoint=fast'];
+          const from = ['-h', '127.0.0.1', '-p', String(source), '-U', 'postgres', '--checkpoint=fast'];
           // A slot keeps the WAL that a lagging standby still needs.
           const to = ['-D', join(directory, name), '--write-recovery-conf', '--create-slot', '--slot', name];
           await run(tool('pg_basebackup'), [...from, ...to], at);
@@ -184,9 +188,11 @@ async function start(directory: string, add: Add): Promise<SummingPeer> {
       pids: servers.pids,
       connect: async () => client(port, add),
       sum: (prefix) => sumAt(port, prefix),
-      stop: () => servers.stop(),
+      stop: () => servers.stop().finally(() => distance?.close()),
     };
   });
+  running.catch(() => distance?.close());
+  return running;
 }
 
 export const postgresql: Peer<SummingPeer> = {
@@ -197,7 +203,7 @@ export const postgresql: Peer<SummingPeer> = {
   start: (directory) => start(directory, increment),
 };
 
-/** PostgreSQL as a ledger, where an increment does what this method of our client does. */
-export function billingPostgresql(call: keyof typeof CALLS): Peer<SummingPeer> {
-  return { ...postgresql, start: (directory) => start(directory, CALLS[call]) };
+/** PostgreSQL as a ledger, where an increment does what this method of our client does. `roundTrip` is to the standbys, in milliseconds. */
+export function billingPostgresql(call: keyof typeof CALLS, roundTrip?: number): Peer<SummingPeer> {
+  return { ...postgresql, start: (directory) => start(directory, CALLS[call], roundTrip) };
 }

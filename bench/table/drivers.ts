@@ -37,10 +37,11 @@ export function http(
 }
 
 /** The JavaScript client of the cluster's own version. All callers share one, as in an application. `call` must add 1. */
-export function library(call: (quorate: Quorate, name: string) => Promise<unknown>): Driver {
+export function library(call: (quorate: Quorate, name: string) => Promise<unknown>, at?: 'leader'): Driver {
   return async (subject) => {
     const client: { readonly Quorate: typeof Quorate } = await import(subject.code.client);
-    const nodes = subject.running.cluster.nodes.map(({ url }) => url);
+    const { running } = subject;
+    const nodes = (at ? [(await running.roles())[at]] : running.cluster.nodes).map(({ url }) => url);
     // As with the other drivers, a stall should show in the latency, and not end the run.
     const quorate = new client.Quorate({ nodes, timeout: 60_000, attemptTimeout: 30_000 });
     return KeySpaceLoad.open(subject, async () => ({

@@ -30,12 +30,16 @@ export interface Cluster {
   readonly durability?: Durability;
   readonly security?: 'token' | 'token and TLS';
   readonly hasGrpc?: true;
+  /** The milliseconds of a round trip between any two nodes. */
+  readonly roundTrip?: number;
 }
 
 interface Common {
   readonly title: string;
   /** The default is 100. `--limit` caps it, so that a smoke run needn't create many. */
   readonly counters?: KeySpaceSize;
+  /** The default is 64. */
+  readonly clients?: number;
   /** Creates the counters first. Otherwise, the burn-in creates those that it happens to write. */
   readonly isFilled?: true;
   /** Rows of the same group to compare with, each with the target for the throughput ratio, or null for no target. */
@@ -48,8 +52,6 @@ interface Common {
 
 export interface QuorateRow extends Common {
   readonly load: Driver;
-  /** The default is 64. */
-  readonly clients?: number;
   readonly cluster?: Cluster;
   /** The fields of a policy for the row's counters. Its default is a monthly limit that is never reached. */
   readonly policy?: object;
@@ -80,7 +82,7 @@ export interface Group {
   readonly seconds: number;
   /** The length of a round in seconds. The default is short, because a shared machine's speed changes within seconds. */
   readonly round?: number;
-  /** Reports the bytes that the servers write and keep. No two rows may share a server. */
+  /** Reports the bytes that the servers write, send and keep, and the calls per vote. No two rows may share a server. */
   readonly reportsDisk?: true;
   /** By their names on the command line. */
   readonly rows: Readonly<Record<string, Row>>;

@@ -86,6 +86,10 @@ const APPLICATION = {
   isFilled: true,
   isApplication: true,
 } as const;
+const PLAN = { limit: [`${MAX}/day`, LIMIT] };
+const BILLING = { limit: undefined, history: 31, default: 'free', plans: { free: PLAN, pro: PLAN } };
+/** Between the coasts of the United States. */
+const ROUND_TRIP_MS = 70;
 const add = library(METHODS.add);
 const H2LOAD = { counters: H2LOADS, cluster: { hasGrpc: true }, needs: 'h2load' } as const;
 const sixteenWriters: Driver = (subject) => plain({ ...subject, clients: 16 });
@@ -95,11 +99,11 @@ const FULL: Cluster = {};
 // biome-ignore format: one line per row
 export const TABLE: Readonly<Record<string, Group>> = {
   customers: {
-    description: 'calls of our client for new and two-year-old customers, vs. PostgreSQL',
+    description: 'calls of our client for new, two-year-old and hot customers, vs. PostgreSQL',
     seconds: 12,
     round: 2,
     reportsDisk: true,
-    rows: Object.assign({}, ...(['add', 'withHold', 'withHolds'] as const).map(customers)),
+    rows: Object.assign({}, ...(['add', 'withHold', 'withHolds'] as const).map(customers), ...(['add', 'withHold'] as const).map(hotCustomer)),
   },
   latency: {
     description: 'the latency of a single client',
@@ -217,16 +221,32 @@ export const TABLE: Readonly<Record<string, Group>> = {
 
 /** Each row has its own servers, so that all that they write is its own. */
 function customers(method: keyof typeof METHODS): Record<string, Row> {
-  const plan = { limit: [`${MAX}/day`, LIMIT] };
-  const policy = { limit: undefined, history: 31, default: 'free', plans: { free: plan, pro: plan } };
   const common = { counters: 4_000, phase: method };
-  const own = { ...common, load: library(METHODS[method]), clients: 200, policy };
+  const own = { ...common, load: library(METHODS[method]), clients: 200, policy: BILLING };
   const [fresh, other] = [`${method}-new`, `${method}-postgresql`];
   // biome-ignore format: one line per row
   return {
     [fresh]: { ...own, title: `${method}, new customers`, cluster: {} },
     [`${method}-old`]: { ...own, title: `${method}, two-year-old customers`, cluster: {}, prepare: ageByTwoYears, prepareSeconds: 15, versus: { [fresh]: null, [other]: null } },
     [other]: { ...common, title: `${method}, PostgreSQL`, peer: billingPostgresql(method), pipeline: 1, isFilled: true },
+  };
+}
+
+/**
+ * All callers share one two-year-old customer, like the budget of a large organization. At a distance, they are next to the leader,
+ * or to PostgreSQL's primary. That commits one call per round trip however many wait, so more clients would only prolong each round.
+ */
+function hotCustomer(method: 'add' | 'withHold'): Record<string, Row> {
+  const [near, far] = [`${method}-hot`, `${method}-distant`];
+  const own = { counters: 1, clients: 200, policy: BILLING, prepare: ageByTwoYears };
+  const peer = { counters: 1, pipeline: 1, isFilled: true } as const;
+  const apart = `one customer, ${ROUND_TRIP_MS} ms between servers`;
+  // biome-ignore format: one line per row
+  return {
+    [near]: { ...own, phase: near, title: `${method}, one customer`, load: library(METHODS[method]), cluster: {}, versus: { [`${near}-postgresql`]: method === 'add' ? 12 : null } },
+    [`${near}-postgresql`]: { ...peer, phase: near, title: `${method}, one customer, PostgreSQL`, peer: billingPostgresql(method) },
+    [far]: { ...own, phase: far, title: `${method}, ${apart}`, load: library(METHODS[method], 'leader'), cluster: { roundTrip: ROUND_TRIP_MS }, versus: { [`${far}-postgresql`]: null } },
+    [`${far}-postgresql`]: { ...peer, phase: far, title: `${method}, ${apart}, PostgreSQL`, peer: billingPostgresql(method, ROUND_TRIP_MS), clients: 4 },
   };
 }
 

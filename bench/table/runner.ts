@@ -11,6 +11,7 @@ import { generatorCpu, type Merged, merge, p99, perSecond, ratioOf, serverCpu } 
 import { metricsAt } from '../load/metrics.ts';
 import { familyOf, writtenBy } from '../load/process-stats.ts';
 import { RunningQuorate } from '../load/quorate.ts';
+import { bytesBetween, votesOf } from '../load/replication.ts';
 import { withPolicies } from '../load/requests.ts';
 import { withTokens } from '../load/tokens.ts';
 import type { SummingPeer } from '../peers/peer.ts';
@@ -177,19 +178,24 @@ async function diskUseOf({ server, pids, keys }: Opened) {
   const total = (name: string) => sum(metrics, (lookUp) => lookUp(`quorate_${name}`) ?? 0);
   return {
     calls: Number(keys.total),
+    ...(server instanceof RunningQuorate ? await votesOf(server) : { term: null, votes: 0 }),
     'bytes written to disk': sum(familyOf(pids), writtenBy),
     'journal bytes': total('journal_written_bytes_total'),
+    'bytes between nodes': nodes.length === 0 ? 0 : await bytesBetween(pids),
     'new rows': total('store_keys'),
   };
 }
 
 async function reportDisk(row: Opened, before: Awaited<ReturnType<typeof diskUseOf>>, report: Report) {
-  const { calls, ...after } = await diskUseOf(row);
+  const { calls, term, votes, ...after } = await diskUseOf(row);
   for (const [what, total] of Object.entries(after)) {
     const perCall = (total - before[what as keyof typeof after]) / (calls - before.calls);
     if (total > 0) report.figure(`${row.name}: ${what} per call, on all servers`, perCall, '');
   }
   if (!(row.server instanceof RunningQuorate)) return;
+  // Each term counts its slots from the start.
+  if (term === before.term)
+    report.figure(`${row.name}: calls per vote`, (calls - before.calls) / (votes - before.votes), '');
   const { cluster } = row.server;
   const file = join(cluster.home(row.server.node(0)), DATA_FILE);
   report.figure(`${row.name}: data file of a node`, statSync(file).size, 'bytes', {
@@ -213,7 +219,8 @@ async function withServers(
     for (const entry of entries as Entry<PeerRow>[]) {
       const { row, keys } = entry;
       if (row.isFilled) await keys.fill(server);
-      const load = await increments(server, { keys, size: row.pipeline, seed: run.settings.seed });
+      const clients = row.clients ?? CLIENTS;
+      const load = await increments(server, { keys, clients, size: row.pipeline, seed: run.settings.seed });
       // Without a JIT compiler, the discarded round is enough.
       opened.push({ ...entry, server, load, pids: server.pids, burnIn: 0 });
     }

@@ -40,11 +40,8 @@ import { MAX_CONCURRENT_SURVEYS } from '../../src/consensus/sync/snapshots.ts';
 import { MAX_FRAME_BYTES } from '../../src/consensus/transport/channel.ts';
 import { MAX_OUTBOX_BYTES } from '../../src/consensus/transport/outbox.ts';
 import { linkTimings } from '../../src/consensus/transport/timings.ts';
-import {
-  KEYED_COMMAND_TIMEOUT_MS,
-  MAX_BATCH_VERDICTS_BYTES,
-  MAX_VERDICTS_BYTES,
-} from '../../src/counter/state/state.ts';
+import { BUDGETS } from '../../src/counter/state/budgets.ts';
+import { KEYED_COMMAND_TIMEOUT_MS } from '../../src/counter/state/state.ts';
 import { GENERATED_KEY_RETENTION_MS } from '../../src/protocols/http/routes/all-or-nothing.ts';
 import { MAX_RESERVING_ROUND_MS } from '../../src/protocols/resp/scripts/runner.ts';
 import { SCRIPT_THREAD_TIMEOUT_MS } from '../../src/protocols/resp/scripts/threads.ts';
@@ -63,7 +60,7 @@ const RELATIONS = {
     FRAME_TARGET_BYTES + BYTES_PER_PAGE + MAX_STATE_BYTES < MAX_FRAME_BYTES,
   'a counter has meters for an old and a new plan': MAX_METERS >= 2 * MAX_LIMITS,
   'the sum of two times is a safe integer': Number.isSafeInteger(2 * (MAX_TIME_MS - 1)),
-  'the verdicts of one batch fit in a state': MAX_BATCH_VERDICTS_BYTES <= MAX_VERDICTS_BYTES,
+  'the verdicts of one batch fit in a state': BUDGETS.batchVerdicts <= BUDGETS.verdicts,
   'a purge waits for twice the difference between two synchronized clocks':
     CLOSING_DELAY_MS >= 4 * MAX_CLOCK_SKEW_MS,
   'the longest increment fits in its body': MAX_DIGITS < MAX_INCREMENT_BODY,

@@ -7,6 +7,7 @@ import type { ApplyContext, StoredEntries } from '../../src/consensus/register/m
 import { registerMachine } from '../../src/consensus/register/machine.ts';
 import { type EntryRow, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
 import type { SumBatch } from '../../src/consensus/register/state.ts';
+import { LATEST_VERSION } from '../../src/consensus/register/version.ts';
 import { decodeVerdicts, type KeyError } from '../../src/counter/entries/keys.ts';
 import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import {
@@ -49,6 +50,7 @@ export class FakeRows implements StoredEntries {
   closed: ClosedTimes = [];
   evictionPoint: VoteId | null = null;
   isFull = false;
+  version = LATEST_VERSION;
   readonly rows = new Map<string, EntryRow>();
 
   get(_counter: string, id: string): EntryRow | null {
@@ -94,7 +96,7 @@ const BALLOT: Ballot = { epoch: 1, term: 1, round: 0, node: 'a' };
 
 /**
  * Applies `operations` at `time` as the next batch of one origin, in a vote of its own. The results are in the order of
- * `operations`. Nothing is evicted, so at most about 150 keys fit: use `runOn` for more.
+ * `operations`. Nothing is evicted, so at most about 600 keys fit: use `runOn` for more.
  */
 export function run(before: CounterState, time: number, ...operations: BatchedOperation[]) {
   return propose(NO_ROWS, before, time, operations);

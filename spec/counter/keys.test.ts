@@ -1,17 +1,17 @@
 /** Idempotency keys, sequences, and the rules for recent entries (docs/internals/state-machine.md, "Entries"). */
 
 import test from 'ava';
-import { MAX_RECENT_ENTRIES_BYTES, MAX_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../src/base/limits.ts';
+import { MAX_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../src/base/limits.ts';
 import { registerMachine } from '../../src/consensus/register/machine.ts';
 import { bytesOf, recentEntry, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
 import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { BUDGETS } from '../../src/counter/state/budgets.ts';
 import {
   apply,
   type CounterState,
   KEYED_COMMAND_TIMEOUT_MS,
-  MAX_VERDICTS_BYTES,
   needsTime,
   zero,
 } from '../../src/counter/state/state.ts';
@@ -215,7 +215,7 @@ test('recent entries that are replaced by longer ones stay within their limit', 
   for (const [number, operation] of [add(1n), long].entries())
     for (let seed = 0; seed < 100; seed += 1)
       ({ state } = run(state, NOW, keyed(operation, sequence(number + 1, seed))));
-  t.true(bytesOf(state.entries) < MAX_RECENT_ENTRIES_BYTES + 1_000, `${bytesOf(state.entries)}`);
+  t.true(bytesOf(state.entries) < BUDGETS.recentEntries + 1_000, `${bytesOf(state.entries)}`);
 });
 
 test('a proposer ignores a key a minute after its origin received it, but not a sequence, which needs no clock', (t) => {
@@ -252,7 +252,7 @@ test('the verdicts of the oldest batches are dropped to save space, and their re
   const operations = Array.from({ length: 128 }, (_, key) => keyed(add(1n), `${key}`));
   const batches = [...'abcdefghij'].map((origin) => batchAt(NOW, origin, add(0n), ...operations));
   const state = batches.reduce((before, batch) => apply(before, batch, at(NOW)), zero);
-  t.true(state.batches.reduce((bytes, { verdicts }) => bytes + verdicts.length, 0) <= MAX_VERDICTS_BYTES);
+  t.true(state.batches.reduce((bytes, { verdicts }) => bytes + verdicts.length, 0) <= BUDGETS.verdicts);
   const [first, last] = [batches.at(0), batches.at(-1)].map((batch) => batch && resultsIn(state, batch));
   t.deepEqual(typesOf(first ?? null), ['counted', ...operations.map(() => 'deferred')]);
   t.like(

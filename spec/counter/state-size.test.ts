@@ -11,7 +11,6 @@ import {
   MAX_LINES,
   MAX_NAME_BYTES,
   MAX_PLAN_NAME_BYTES,
-  MAX_RECENT_ENTRIES_BYTES,
   MAX_STATE_BYTES,
   MAX_STORED_GRANTS,
   MAX_STORED_METERS,
@@ -39,6 +38,7 @@ import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
+import { BUDGETS } from '../../src/counter/state/budgets.ts';
 import { unsealed } from '../../src/counter/state/sealed.ts';
 import { apply, type Command, type CounterState, zero } from '../../src/counter/state/state.ts';
 import { encodeState } from '../../src/counter/state/state-format.ts';
@@ -158,7 +158,7 @@ test('a state stays within MAX_STATE_BYTES when 25 nodes fill every part of it a
   );
   const [first = ''] = ORIGINS;
   // The shortest entries have the most stamps.
-  for (let id = 0; bytesOf(adversary.state.entries) < MAX_RECENT_ENTRIES_BYTES - 60; id += 1)
+  for (let id = 0; bytesOf(adversary.state.entries) < BUDGETS.recentEntries - 60; id += 1)
     adversary.send(first, voidHold(`new ${id}`));
   const reads = Array.from({ length: 9 }, () => onHold('0', GET_HOLD));
   const others = Array.from({ length: MAX_ALL_OR_NOTHING - 1 }, () => 'n'.repeat(MAX_NAME_BYTES));

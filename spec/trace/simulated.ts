@@ -6,6 +6,7 @@ import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { Store } from '../../src/consensus/store/store.ts';
 import type { TraceEvent } from '../../src/service/trace/events.ts';
 import { TraceRecorder } from '../../src/service/trace/recorder.ts';
+import { HISTORY_ENTRIES } from '../simulation/counter/history/run.ts';
 import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from '../simulation/counter/lifecycle/run.ts';
 import { POLICIES } from '../simulation/counter/policies/run.ts';
 import { run } from '../simulation/counter/run.ts';
@@ -49,6 +50,11 @@ export function recordScriptsSeed(seed: number): Recorded {
 /** A run in which plans change and periods close. */
 export function recordPoliciesSeed(seed: number): Recorded {
   return recordRun(POLICIES, seed);
+}
+
+/** A run in which history entries are written, replaced and purged. */
+export function recordHistorySeed(seed: number): Recorded {
+  return recordRun(HISTORY_ENTRIES, seed);
 }
 
 function recordRun<P extends AnyPlan & Pick<Plan, 'nodes'>>(

@@ -69,7 +69,7 @@ export const MAX_CALENDAR_BYTES = 64;
  * limits, as spec/counter/state-size.test.ts checks. An assignment, periods with history and credits add to it, and so can a backup
  * that was edited to have longer amounts.
  */
-export const MAX_STATE_BYTES = 90_000;
+export const MAX_STATE_BYTES = 150_000;
 /** A row is kept for this long after it expires. */
 export const PURGE_DELAY_MS = 60_000;
 /** Rate limits in one operation, each with its own window. */
@@ -92,10 +92,8 @@ export const JOB_RETENTION_MS = 3_600_000;
 export const MAX_SEQUENCE_LEAD_MS = 10_000;
 /** The default number of entries that a node stores before it rejects new keys. */
 export const DEFAULT_MAX_ENTRIES = 50_000_000;
-/** The content of one entry. The largest is a hold that names the other counters of an all-or-nothing request. */
+/** The content of one entry. It fits a hold that names the other counters of an all-or-nothing request, and limits the history entry. */
 export const MAX_ENTRY_BYTES = 10_240;
-/** Once a state's recent entries take this much space, operations that write an entry wait for an eviction. */
-export const MAX_RECENT_ENTRIES_BYTES = 11_600;
 /** Operations with a key in one batch. */
 export const KEYS_PER_BATCH = 128;
 /** The range of a hold's TTL, and its default. */

@@ -64,7 +64,7 @@ export interface CoreOptions<T extends Types = Types>
   readonly priority?: number | undefined;
   /** Whether this node is down to its disk reserve. */
   readonly isDiskFull?: (() => boolean) | undefined;
-  /** Tests lower this to make operations wait for evictions. The default is MAX_RECENT_ENTRIES_BYTES. */
+  /** Tests lower this to make operations wait for evictions. The state machine has the default. */
   readonly maxRecentBytes?: number;
   /** Tests raise this to stand in for the next release. */
   readonly supportedVersion?: ClusterVersion;
@@ -461,7 +461,7 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
 
   /** Whether this node has the row of an entry, even if it has expired. */
   hasEntry(counter: string, id: string): boolean {
-    return this.engine.attempt(() => this.engine.entries.get(counter, id)) !== null;
+    return this.engine.attempt(() => this.engine.entries.peek(counter, id)) !== null;
   }
 
   /** `acks` are the sender's ack numbers, which take effect ahead of its messages. */

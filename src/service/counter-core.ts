@@ -10,6 +10,7 @@ import { GET } from '../counter/ops/get.ts';
 import type { CounterTypes, CounterWarning } from '../counter/state/state.ts';
 import { type CounterState, closedValue, dependsOnTime, visibleState, zero } from '../counter/state/state.ts';
 import { EntryLists, type EntryRange, type PageDone } from './api/entry-lists.ts';
+import { type HistoryDone, HistoryReads } from './api/history-reads.ts';
 import { Horizon } from './api/horizon.ts';
 import { Recovery } from './api/recovery.ts';
 import type { CounterCoreReply, CounterDone } from './api/replies.ts';
@@ -35,6 +36,7 @@ const NO_TIME = { type: 'no time' } as const;
  */
 export class CounterCore extends Core<CounterTypes, OperationReply> {
   readonly #entryLists = new EntryLists(this.engine);
+  readonly #historyReads = new HistoryReads(this.engine);
   readonly #horizon = new Horizon(this.engine, this.snapshots);
   readonly #recovery: Recovery;
 
@@ -49,10 +51,12 @@ export class CounterCore extends Core<CounterTypes, OperationReply> {
 
   protected override ticked(): void {
     this.#recovery.tick();
+    this.#historyReads.tick();
   }
 
   protected override interrupted(error: Error): void {
     this.#entryLists.interrupt(error);
+    this.#historyReads.interrupt(error);
   }
 
   protected override mayPurge(row: EntryRow): boolean {
@@ -134,6 +138,11 @@ export class CounterCore extends Core<CounterTypes, OperationReply> {
       // Clients shouldn't take a node for unreachable just because the read didn't wait for it.
       done({ ...reply, unresponsive: reply.unresponsive.filter((node) => !environment.isResponsive(node)) });
     });
+  }
+
+  /** Performs `read`, which may be local or linearizable, and loads the sealed periods of the state that it finds. */
+  readWithHistory(counter: string, read: (done: CounterDone) => void, done: HistoryDone): void {
+    this.#historyReads.read(counter, read, done);
   }
 
   /** Reads one linearizable page of a counter's entries. */

@@ -197,7 +197,8 @@ export class MemoryStore implements Store {
   }
 
   entryCount(): number {
-    return this.#disk.entries.size;
+    const { entries, machine } = this.#disk;
+    return entries.values().reduce((count, { id }) => count + Number(machine.countsAsKey(id)), 0);
   }
 
   highestStamp(): VoteId | null {

@@ -77,7 +77,8 @@ export const PLAIN_MACHINE: StateMachine<PlainTypes> = {
   entryIds: () => [],
   withEntries: (state) => state,
   isUnfinished: () => false,
-  checkEntry(content) {
+  countsAsKey: () => true,
+  checkEntry(_id, content) {
     throw new MalformedError('entry', 'none', content);
   },
 

@@ -12,12 +12,13 @@ import { unsealed } from '../../../src/counter/state/sealed.ts';
 import { type Command, type CounterState, lastAppliedBatch } from '../../../src/counter/state/state.ts';
 import { demand } from '../violation.ts';
 
-/** `after` is `before` with `command` applied at the proposer's time `now`. */
+/** `after` is `before` with `command` applied at the proposer's time `now`. `mayWait` is set if it may have lacked the history entry. */
 export function checkTransition(
   stored: CounterState,
   command: Command,
   next: CounterState,
   now: number,
+  mayWait = false,
 ): void {
   if (next === stored) return;
   const [before, after] = [unsealed(stored), unsealed(next)];
@@ -37,6 +38,7 @@ export function checkTransition(
     const mustSkip = isStale || (mayBeEarly && ends.every((end) => end < since));
     const maySkip =
       mustSkip ||
+      mayWait ||
       mayBeEarly ||
       ends.some((end) => until <= end) ||
       command.operations.some((one) => one.author);

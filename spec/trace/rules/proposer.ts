@@ -12,6 +12,7 @@ import {
 } from '../../../src/consensus/paxos/ballot.ts';
 import { currentOf } from '../../../src/consensus/register/closed-time.ts';
 import type { ApplyContext } from '../../../src/consensus/register/machine.ts';
+import { isReference } from '../../../src/counter/state/sealed.ts';
 import { apply, type Command, compacted, needsTime } from '../../../src/counter/state/state.ts';
 import { digest } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
@@ -19,6 +20,7 @@ import { amountOf, ballotOf, nameOf, sentOf, type Voted, votedOf, votedOrNone } 
 import { type Content, type CounterSpec, hasApplied, laneOf, type Site } from '../state.ts';
 import { demand } from '../violation.ts';
 import { keyContextOf, rebased, withStamps } from './entries.ts';
+import { checkHistoryEntry } from './history.ts';
 import { checkHolds } from './holds.ts';
 import { operationsSealed } from './operations.ts';
 import { isSealed } from './origin.ts';
@@ -229,8 +231,11 @@ function applied(
       () => `${text} is applied at ${context.now}`,
     );
     const next = state && command && apply(state, command, context);
-    if (state && command && next) checkTransition(state, command, next, context.now);
-    if (state && command && next) checkHolds(state, command, next, context);
+    if (state && command && next) {
+      const [from, to] = checkHistoryEntry(state, next, spec.entries.log, context);
+      checkTransition(from, command, to, context.now, isReference(state.sealed));
+      checkHolds(state, command, next, context);
+    }
     state = next;
     lanes?.set(laneOf(batch), number);
   }

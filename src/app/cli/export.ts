@@ -59,7 +59,7 @@ export async function exportCounters(options: ExportFlags): Promise<void> {
     console.error(`This is the local data of ${source}, which may be stale.`);
   if (incomplete > 0)
     console.error(
-      `The node lacks recent keys or holds of ${formatCounters(incomplete)}, so a retry may count again after a restore.`,
+      `The node lacks recent keys or holds of ${formatCounters(incomplete)}, so a retry may count again after a restore. Their usage history may lack old periods too.`,
     );
   if (unreachable.length > 0)
     console.error(

@@ -10,7 +10,9 @@ import type { Log } from '../../base/observe/log.ts';
 import { openVote } from '../../consensus/paxos/learner.ts';
 import type { NodeStore } from '../../consensus/store/store.ts';
 import { isProtected } from '../../counter/limits/guard.ts';
+import { stateIn } from '../../counter/machine.ts';
 import { billingLoss, loadPolicies, type PolicyHolder, PolicyReloader } from '../../counter/policy/reload.ts';
+import { withoutSealedPeriods } from '../../counter/state/sealed.ts';
 import { statesUnder } from '../../service/backup/export.ts';
 
 /** How long a starting node searches for counters that its file would leave unbilled, before it does so in the background. */
@@ -64,10 +66,8 @@ export async function readPolicies(file: string | undefined, directory: string, 
 export function* storedNames(store: Pick<NodeStore, 'snapshot'>, prefix: string): Generator<string | null> {
   const snapshot = store.snapshot();
   // The store learns that a vote was chosen only with a later write.
-  const states = statesUnder(
-    snapshot,
-    prefix,
-    (one) => openVote(one, snapshot.shared.commitPoint) ?? one.chosen,
+  const states = statesUnder(snapshot, prefix, (_, one) =>
+    withoutSealedPeriods(stateIn(openVote(one, snapshot.shared.commitPoint) ?? one.chosen)),
   );
   try {
     for (const [name, state] of states) yield state.exists || isProtected(state) ? name : null;

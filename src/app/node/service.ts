@@ -17,6 +17,7 @@ import { type Assignment, NO_ASSIGNMENT, type Policy } from '../../counter/limit
 import { stateIn } from '../../counter/machine.ts';
 import { type BatchedOperation, type Operation, rightFor } from '../../counter/operation.ts';
 import type { Policies } from '../../counter/policy/policies.ts';
+import { HISTORY_ID } from '../../counter/state/history-entry.ts';
 import { hasTtl, valueIn, visibleState } from '../../counter/state/state.ts';
 import { keepsHistory, latestValue, type Value, visibleValue } from '../../counter/value.ts';
 import { allOrNothing } from '../../service/api/all-or-nothing.ts';
@@ -34,6 +35,7 @@ import type {
   Result,
   Unavailable,
 } from '../../service/api/execute.ts';
+import type { HistoryDone, NoHistory } from '../../service/api/history-reads.ts';
 import { isShadowName } from '../../service/api/names.ts';
 import { PeriodCheck } from '../../service/api/period-check.ts';
 import { withPolicies } from '../../service/api/policies.ts';
@@ -46,7 +48,7 @@ import {
   resultOf,
   unavailable,
 } from '../../service/api/reasons.ts';
-import type { CounterCoreReply } from '../../service/api/replies.ts';
+import type { CounterCoreReply, CounterDone } from '../../service/api/replies.ts';
 import type {
   ClockStatus,
   ConfigFailure,
@@ -581,13 +583,15 @@ export function submit(
 ): void {
   const { prefetcher } = core;
   if (prefetcher.isActive)
-    prefetcher.request(
-      request.counter,
-      request.type === 'operations' ? request.operations.flatMap(({ key }) => key?.id ?? []) : [],
-      (isReady) =>
-        isReady ? dispatch(core, request, reasons, done) : done(resultOf({ type: 'overloaded' }, reasons)),
+    prefetcher.request(request.counter, entryIdsOf(request), (isReady) =>
+      isReady ? dispatch(core, request, reasons, done) : done(resultOf({ type: 'overloaded' }, reasons)),
     );
   else dispatch(core, request, reasons, done);
+}
+
+function entryIdsOf(request: CounterRequest): string[] {
+  if (request.type === 'operations') return request.operations.flatMap(({ key }) => key?.id ?? []);
+  return 'withHistory' in request && request.withHistory ? [HISTORY_ID] : [];
 }
 
 function dispatch(
@@ -597,7 +601,7 @@ function dispatch(
   done: (result: CounterResult) => void,
 ): void {
   const { counter } = request;
-  const respond = (reply: CounterCoreReply) => done(resultOf(reply, reasons));
+  const respond: HistoryDone = (reply) => done(resultOf(reply, reasons));
   switch (request.type) {
     case 'sum':
       core.increment(counter, request.amount, respond);
@@ -615,15 +619,14 @@ function dispatch(
       break;
     }
     case 'local read':
-      core.value(counter, respond);
+      read(core, request, respond);
       break;
     case 'linearizable read':
-      if (request.all)
-        core.read(counter, true, (reply) =>
-          lacksMinority(core, reply) ? done(needsEveryNode('this read', reply, reasons)) : respond(reply),
-        );
-      else if (request.isEager) core.readEagerly(counter, respond);
-      else core.read(counter, false, respond);
+      read(core, request, (reply) =>
+        request.all && lacksMinority(core, reply)
+          ? done(needsEveryNode('this read', reply, reasons))
+          : respond(reply),
+      );
       break;
     case 'entries':
       core.listEntries(request, (reply) =>
@@ -635,10 +638,25 @@ function dispatch(
   }
 }
 
+type ReadRequest = CounterRequest & { readonly type: 'local read' | 'linearizable read' };
+
+function read(core: CounterCore, request: ReadRequest, done: HistoryDone): void {
+  if (request.withHistory)
+    core.readWithHistory(request.counter, (found) => readState(core, request, found), done);
+  else readState(core, request, done);
+}
+
+function readState(core: CounterCore, request: ReadRequest, done: CounterDone): void {
+  const { counter } = request;
+  if (request.type === 'local read') core.value(counter, done);
+  else if (request.isEager && !request.all) core.readEagerly(counter, done);
+  else core.read(counter, request.all, done);
+}
+
 /** Whether a request that needs every node has failed although this node isn't isolated. */
 function lacksMinority(
   core: CounterCore,
-  reply: CounterCoreReply,
+  reply: CounterCoreReply | NoHistory,
 ): reply is CounterCoreReply & { readonly type: 'no majority' } {
   return reply.type === 'no majority' && reply.unresponsive.length > 0 && core.hasMajority;
 }

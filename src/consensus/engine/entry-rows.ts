@@ -4,6 +4,7 @@ import { majority } from '../paxos/environment.ts';
 import type { ClosedTimes } from '../register/closed-time.ts';
 import type { MachineEvent, StoredEntries } from '../register/machine.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
+import type { ClusterVersion } from '../register/version.ts';
 import { NameMap } from '../store/name-map.ts';
 import { type EntryPage, type EntryWrite, entryKey, type Store } from '../store/store.ts';
 import type { SharedRegisters } from './shared.ts';
@@ -63,6 +64,10 @@ export class EntryRows implements StoredEntries {
     return this.#options.environment.closed;
   }
 
+  get version(): ClusterVersion {
+    return this.#options.environment.version;
+  }
+
   get isFull(): boolean {
     return this.#options.store.entryCount() >= this.#options.maxEntries;
   }
@@ -90,11 +95,16 @@ export class EntryRows implements StoredEntries {
   }
 
   get(counter: string, id: string): EntryRow | null {
-    const key = entryKey({ counter, id });
-    const write = this.#next.get(key);
-    const row = write === undefined ? this.#beforeNextFlush(key) : write.row;
+    const row = this.peek(counter, id);
     this.#options.lookedUp?.(id, row);
     return row;
+  }
+
+  /** Like `get`, for anything but a proposal. A trace doesn't record it. */
+  peek(counter: string, id: string): EntryRow | null {
+    const key = entryKey({ counter, id });
+    const write = this.#next.get(key);
+    return write === undefined ? this.#beforeNextFlush(key) : write.row;
   }
 
   /** The latest versions of the store's rows after the key `after`. Only `follow` reports those that it doesn't have yet. */

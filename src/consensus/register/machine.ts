@@ -15,6 +15,7 @@ import type { LocalReplica, OriginContext } from './delivery.ts';
 import type { NodeCodec } from './node-id.ts';
 import { type Entry, evicted, restamped } from './recent-entries.ts';
 import { counts, type Types } from './state.ts';
+import type { ClusterVersion } from './version.ts';
 import { newVote, type StateFormat } from './vote.ts';
 
 /**
@@ -32,6 +33,9 @@ export interface StateMachine<T extends Types = Types> extends StateFormat<T['st
    * Returns the state after `command`, which `state` doesn't include yet. It must not throw, and `includes` must be true of the
    * result, even if the command is rejected: that is how its origin learns of the outcome. A sum can't be rejected. It must
    * be added to `total`, and recorded in `origins` with the new total.
+   *
+   * The one exception is a sum that needs a row that the proposer can't trust yet. `apply` then returns `state` itself. The sum stays
+   * queued, and is tried again with the next vote, or when its origin resends it.
    */
   apply(state: T['state'], command: T['command'], context: ApplyContext): T['state'];
   /**
@@ -84,8 +88,10 @@ export interface StateMachine<T extends Types = Types> extends StateFormat<T['st
    * such entries in memory, as `Store.unfinished`, so there must be few. It must not throw, whatever the content.
    */
   isUnfinished(content: string): boolean;
-  /** Throws a MalformedError if `content` is not a valid entry. Only the offline check of a data directory calls this. */
-  checkEntry(content: string): void;
+  /** Whether rows with this ID count toward `maxEntries`. It must never change for an ID, because the store keeps a running count. */
+  countsAsKey(id: string): boolean;
+  /** Throws a MalformedError if `content` is not valid for an entry with this ID. Only the offline check of a data directory calls this. */
+  checkEntry(id: string, content: string): void;
 
   // The bytes of a command. They are sent to the leader, and never stored.
 
@@ -120,7 +126,9 @@ export interface StoredEntries {
   readonly evictionPoint: VoteId | null;
   /** Whether the node has as many rows as it may have. */
   readonly isFull: boolean;
-  /** Overrides MAX_RECENT_ENTRIES_BYTES. */
+  /** The cluster version, which decides the formats that the new state may use. */
+  readonly version: ClusterVersion;
+  /** Overrides the machine's budget for recent entries. */
   readonly maxRecentBytes?: number | undefined;
   /** Passes `event` to the node's log. The vote that caused it may never be chosen. */
   report?(counter: string, event: MachineEvent): void;

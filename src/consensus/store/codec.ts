@@ -220,22 +220,26 @@ export interface Totals {
   /** The number of entries, and the highest stamp that was ever written. */
   readonly entries: number;
   readonly highestStamp: VoteId | null;
+  /** How many of the entries don't count as keys. It is omitted if there are none, as is always the case in the format of 2.0. */
+  readonly uncounted?: number;
 }
 
 export const totalsRecords = (nodes: NodeCodec): RecordFormat<Totals> => ({
-  encode(to, { position, size, highest, entries, highestStamp }) {
+  encode(to, { position, size, highest, entries, highestStamp, uncounted = 0 }) {
     to.natural(position);
     to.natural(size);
     to.optional(highest, (id) => encodeVoteId(to, id, nodes));
     to.natural(entries);
     to.optional(highestStamp, (id) => encodeVoteId(to, id, nodes));
+    if (uncounted > 0) to.natural(uncounted);
   },
-  decode: (from) => ({
+  decode: (from, end = 0) => ({
     position: from.natural('position'),
     size: from.natural('number of registers'),
     highest: from.optional('highest vote', () => decodeVoteId(from, nodes)),
     entries: from.natural('number of entries'),
     highestStamp: from.optional('highest stamp', () => decodeVoteId(from, nodes)),
+    ...(from.position < end && { uncounted: from.natural('number of uncounted entries') }),
   }),
 });
 

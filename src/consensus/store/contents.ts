@@ -479,16 +479,18 @@ export class Contents {
 
   /** Like `#putRegisters`, for entries. */
   #putEntries(writes: readonly EntryWrite[], totals: Totals): Totals {
-    let { entries, highestStamp } = totals;
+    let { entries, highestStamp, uncounted = 0 } = totals;
     for (const { key, row, replaces } of writes) {
       assertValidName(key, MAX_ENTRY_KEY_BYTES);
-      entries += (row === null ? 0 : 1) - (replaces === null ? 0 : 1);
+      const added = (row === null ? 0 : 1) - (replaces === null ? 0 : 1);
+      entries += added;
+      if (!this.machine.countsAsKey(key.slice(-ID_LENGTH))) uncounted += added;
       if (row !== null) highestStamp = higherVote(highestStamp, row.stamp);
       const isEarlier = row !== null && row.expiresAt < (replaces ?? NEVER);
       const flag = row !== null && this.machine.isUnfinished(row.content) ? IS_UNFINISHED : 0;
       this.#put((isEarlier ? EARLIER_ENTRY : ENTRY) + flag, key, this.#entries, row);
     }
-    return { ...totals, highest: higherVote(totals.highest, highestStamp), entries, highestStamp };
+    return { ...totals, highest: higherVote(totals.highest, highestStamp), entries, highestStamp, uncounted };
   }
 
   #register(counter: string): CounterRegister | null {

@@ -227,7 +227,7 @@ class LmdbStore implements ScrubbedStore {
     this.scrubber = new Scrubber(
       [meta, allPending, registers, entries, dueIndex, dueEntries],
       // Each record may have an entry in a due index.
-      () => 2 * (this.size() + this.entryCount()),
+      () => 2 * (this.size() + this.#contents.totals.entries),
     );
     const { writer } = opened.contents.database;
     this.diskScrubber = new DiskScrubber({ journal: opened.journal, writer, onDamage });
@@ -257,7 +257,7 @@ class LmdbStore implements ScrubbedStore {
   }
 
   hasCounters(): boolean {
-    return this.size() > 0 || this.entryCount() > 0 || this.allPending(null, 1).length > 0;
+    return this.size() > 0 || this.#contents.totals.entries > 0 || this.allPending(null, 1).length > 0;
   }
 
   load(counter: string): StoredCounter | null {
@@ -330,7 +330,8 @@ class LmdbStore implements ScrubbedStore {
   }
 
   entryCount(): number {
-    return this.#contents.totals.entries;
+    const { entries, uncounted = 0 } = this.#contents.totals;
+    return entries - uncounted;
   }
 
   highestStamp(): VoteId | null {

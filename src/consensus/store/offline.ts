@@ -8,6 +8,7 @@ import { explain } from '../../base/observe/explain.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { StateMachine } from '../register/machine.ts';
+import { ID_LENGTH } from '../register/recent-entries.ts';
 import { pendingRecords } from './codec.ts';
 import { Contents } from './contents.ts';
 import { firstGeneration, restore } from './data-directory.ts';
@@ -224,8 +225,9 @@ function scan(contents: Contents, onDamage: OnDamage): Omit<StoreContents, 'form
   for (const [key, { content }] of entries.intact(contents.entryRecords, onDamage)) {
     // A node decodes the content only when the key is used again.
     try {
-      contents.machine.checkEntry(content);
-      keys += 1;
+      const id = key.slice(-ID_LENGTH);
+      contents.machine.checkEntry(id, content);
+      if (contents.machine.countsAsKey(id)) keys += 1;
     } catch (error) {
       onDamage(damaged(entries, key, explain(error)));
     }

@@ -169,7 +169,7 @@ export interface Store {
   dueEntries(time: number, limit: number): EntryRow[];
   /** The rows that `StateMachine.isUnfinished` selects, by `entryKey`. They are few, and kept in memory. */
   unfinished(): ReadonlyMap<string, EntryRow>;
-  /** The number of entries, whether they have expired or not. */
+  /** The number of entries that count as keys, whether they have expired or not. */
   entryCount(): number;
   /** The highest stamp of any entry that was ever stored. */
   highestStamp(): VoteId | null;

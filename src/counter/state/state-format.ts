@@ -2,7 +2,7 @@
  * The binary format of a counter's state. It refers to no table of node IDs, so the proposer encodes a state once, and
  * links and stores only copy the bytes.
  *
- *   state     head, [due time], [assignment], [era], [sealed periods], total, [metadata], [recent entries], the sums' records, the batches' records
+ *   state     head, [due time], [assignment], [era], [sealed periods or a reference], total, [metadata], [recent entries], the sums' records, the batches' records
  *   sum       tag, origin, batch number, total
  *   batch     tag, origin, batch number, [total before], [metadata before], time, [verdicts]
  *
@@ -19,6 +19,7 @@ import { type BatchNumber, type Counted, NO_ORIGINS, Origins } from '../../conse
 import { HAS_DUE_TIME, HAS_FLOOR, HAS_RECENT } from '../../consensus/register/vote.ts';
 import { NO_ASSIGNMENT } from '../limits/policy.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from '../value.ts';
+import { isReference, type SealedPeriods } from './sealed.ts';
 import { type AppliedBatch, type CounterState, deadAt, stateOf, zero } from './state.ts';
 
 /** The head is this flag and those of `StateFormat`, plus ONE_RECORD times the number of batch records. */
@@ -34,6 +35,8 @@ const HAS_ASSIGNMENT = ONE_RECORD * (MAX_RECORDS + 1);
 /** Added to the head. */
 const HAS_ERA = 2 * HAS_ASSIGNMENT;
 const HAS_SEALED = 2 * HAS_ERA;
+/** Added instead of HAS_SEALED if the periods are in the history entry. It requires cluster version 2.1. */
+const HAS_REFERENCE = 2 * HAS_SEALED;
 /** In a tag, this has no other meaning without HAS_TOTAL_BEFORE. */
 const IS_SKIPPED = HAS_METADATA_BEFORE;
 
@@ -61,16 +64,13 @@ export function encodeState(state: CounterState): string {
       ONE_RECORD * (origins.size + batches.length) +
       (assignment === NO_ASSIGNMENT ? 0 : HAS_ASSIGNMENT) +
       (era === 0 ? 0 : HAS_ERA) +
-      (sealed === undefined ? 0 : HAS_SEALED),
+      (sealed === undefined ? 0 : isReference(sealed) ? HAS_REFERENCE : HAS_SEALED),
   );
   // A time and a duration from the wire can add up to more than a natural can hold.
   if (due !== null) to.natural(Math.min(due, Number.MAX_SAFE_INTEGER));
   if (assignment !== NO_ASSIGNMENT) to.text(assignment);
   if (era !== 0) to.natural(era);
-  if (sealed !== undefined) {
-    to.natural(sealed.dueAt);
-    to.bytes(sealed.encoded);
-  }
+  if (sealed !== undefined) encodeSealed(to, sealed);
   to.integer(state.total);
   if (hasMetadata) encodeMetadata(to, state);
   if (entryFlags !== 0) encodeEntries(to, entries);
@@ -81,6 +81,14 @@ export function encodeState(state: CounterState): string {
   }
   for (const batch of batches) encodeBatch(to, batch);
   return to.toString();
+}
+
+function encodeSealed(to: ByteWriter, sealed: SealedPeriods): void {
+  to.natural(sealed.dueAt);
+  if (isReference(sealed)) {
+    to.natural(sealed.version);
+    to.natural(sealed.expiresAt);
+  } else to.bytes(sealed.encoded);
 }
 
 function encodeRecordStart(to: ByteWriter, flags: number, origin: NodeId, number: BatchNumber): void {
@@ -134,15 +142,12 @@ let entriesPosition = 0;
  * and its helpers return placeholders.
  */
 function readState(from: ByteReader, builds: boolean): CounterState {
-  const head = from.choice(2 * HAS_SEALED, 'state head');
+  const head = from.choice(HAS_REFERENCE + HAS_SEALED, 'state head');
   if (head & HAS_DUE_TIME) from.natural('due time');
   const assignment =
     head % HAS_ERA < HAS_ASSIGNMENT ? NO_ASSIGNMENT : from.text('assignment', MAX_ASSIGNMENT_BYTES);
   const era = head % HAS_SEALED < HAS_ERA ? 0 : from.natural('era');
-  const sealed =
-    head < HAS_SEALED
-      ? undefined
-      : { dueAt: from.natural('due time of a period'), encoded: readOpaque(from, builds, 'sealed periods') };
+  const sealed = head < HAS_SEALED ? undefined : readSealed(from, builds, head >= HAS_REFERENCE);
   const value = readValue(from, builds, (head & HAS_METADATA) !== 0, 'state total');
   entriesPosition = from.position;
   const entries = head & (HAS_FLOOR | HAS_RECENT) ? readEntries(from, builds) : NO_ENTRIES;
@@ -171,6 +176,13 @@ function readState(from: ByteReader, builds: boolean): CounterState {
   }
   if (!builds) return zero;
   return stateOf(sealed ? { ...value, sealed } : value, origins, entries, batches, assignment, era);
+}
+
+function readSealed(from: ByteReader, builds: boolean, isInEntry: boolean): SealedPeriods {
+  const dueAt = from.natural('due time of a period');
+  if (!isInEntry) return { dueAt, encoded: readOpaque(from, builds, 'sealed periods') };
+  const version = from.natural('version of a history entry');
+  return { dueAt, version, expiresAt: from.natural('expiry of a history entry') };
 }
 
 /** Reads the origin of the record at `index`. */

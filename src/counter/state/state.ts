@@ -9,7 +9,7 @@ import { compareNumbers } from '../../consensus/paxos/message.ts';
 import { type ClosedTimes, closedFor, currentOf } from '../../consensus/register/closed-time.ts';
 import type { ApplyContext } from '../../consensus/register/machine.ts';
 import { hashName } from '../../consensus/register/name-order.ts';
-import { NO_ENTRIES, type RecentEntries } from '../../consensus/register/recent-entries.ts';
+import { NO_ENTRIES, type RecentEntries, recentEntry } from '../../consensus/register/recent-entries.ts';
 import {
   type BatchNumber,
   counts,
@@ -17,10 +17,19 @@ import {
   type Origins,
   type SumBatch,
 } from '../../consensus/register/state.ts';
+import { VERSION_2_1 } from '../../consensus/register/version.ts';
 import { lacksLine } from '../accounts/account.ts';
 import { keptUntil, NO_EXPIRY } from '../accounts/credits.ts';
 import type { Authored } from '../entries/change.ts';
-import { applyKeyed, isFull, type Keyed, masked, recorded, VerdictWriter } from '../entries/keys.ts';
+import {
+  applyKeyed,
+  hasAllRows,
+  isFull,
+  type Keyed,
+  masked,
+  recorded,
+  VerdictWriter,
+} from '../entries/keys.ts';
 import { CLOCK_SET_BACK_MS, droppedAt, forgottenAt } from '../limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import { withinMaxPeriods } from '../limits/usage.ts';
@@ -51,15 +60,14 @@ import {
   visibleValue,
   withEndsUntil,
 } from '../value.ts';
-import { ignoresSealed, type SealedValue, unsealed, withOldPeriodsSealed } from './sealed.ts';
+import { budgetsAt } from './budgets.ts';
+import { HISTORY_ID, MAX_HISTORY_BYTES, withHistoryLoaded, withHistoryStored } from './history-entry.ts';
+import { ignoresSealed, isReference, type SealedValue, sealOldPeriods, unsealed } from './sealed.ts';
 
 /** The space that totals with more than MAX_OPERATION_DIGITS digits may take in a state. */
 const MAX_LONG_TOTALS_BYTES = 10_540;
 /** Proposers ignore an operation with a key this long after its origin received it. It must be below MIN_RETENTION_MS. */
 export const KEYED_COMMAND_TIMEOUT_MS = 60_000;
-/** The space that verdicts on operations with a key may take in a state: for one batch, and for all. */
-export const MAX_BATCH_VERDICTS_BYTES = 3_000;
-export const MAX_VERDICTS_BYTES = 8_000;
 
 /** Operations that are applied in one vote: first all those without a key, in order, and then those with one. */
 export interface OperationBatch {
@@ -91,7 +99,7 @@ export interface AppliedBatch {
   readonly time: number;
   /** The encoded verdicts on the first operations with a key. The others had to wait, or their verdicts were dropped. */
   readonly verdicts: string;
-  /** Set if nothing was applied, because the batch assumed another assignment, history or time, or its activity has to wait. */
+  /** Set if nothing was applied, because the batch assumed another assignment, history or time, or has to wait for a row. */
   readonly isSkipped?: true;
 }
 
@@ -136,16 +144,52 @@ export function includes(state: CounterState, command: Command): boolean {
   return last !== undefined && compareNumbers(command.number, last.number) <= 0;
 }
 
-/** Applies `command` at the Unix time `context.now`. Returns `state` itself if it already includes the command. */
+/**
+ * Applies `command` at the Unix time `context.now`. Returns `state` itself if it already includes the command, or if that is a sum
+ * that has to wait for the history entry.
+ */
 export function apply(state: CounterState, command: Command, context: ApplyContext): CounterState {
   if (includes(state, command)) return state;
   const { sealed } = state;
-  if (sealed !== undefined) {
+  // Periods that are still inline move to the history entry as soon as they can, even if the command doesn't need them.
+  if (isReference(sealed) || (sealed !== undefined && !mayWriteHistory(state, context))) {
     const next = applyUnsealed(state, command, context);
     // Nothing else refers to `next` yet.
     if (ignoresSealed(state, next, context.now)) return Object.assign(next, { sealed });
   }
-  return withOldPeriodsSealed(applyUnsealed(unsealed(state), command, context));
+  return applyToAllPeriods(state, command, context);
+}
+
+/** A new version of the history entry must follow the latest one, so the proposer has to know that. */
+function mayWriteHistory({ entries }: CounterState, { stored }: ApplyContext): boolean {
+  if (stored.version < VERSION_2_1) return false;
+  return hasAllRows(entries, stored) || recentEntry(entries, HISTORY_ID) !== null;
+}
+
+/** Unseals the periods, applies `command`, and seals them anew. */
+function applyToAllPeriods(state: CounterState, command: Command, context: ApplyContext): CounterState {
+  const { counter, stored, now } = context;
+  const row = () => stored.get(counter, HISTORY_ID);
+  const mustWait = isReference(state.sealed) && !mayWriteHistory(state, context);
+  // Even a proposer that trusts its rows can find another version: a newer one, if its base is outdated.
+  const loaded = mustWait ? null : withHistoryLoaded(state, row, stored.horizon);
+  if (loaded === null)
+    return command.type === 'sum'
+      ? state
+      : skipped(state, command, planTime(currentValue(state, context), now));
+  const next = applyUnsealed(unsealed(loaded), command, context);
+  const record = command.type === 'ops' ? lastAppliedBatch(next, command.origin) : undefined;
+  if (command.type === 'ops' && record?.isSkipped) return skipped(state, command, record.time);
+  const { origins, entries, batches, assignment, era } = next;
+  const { meters, sealed } = sealOldPeriods(
+    next,
+    stored.version < VERSION_2_1 ? Infinity : MAX_HISTORY_BYTES,
+  );
+  if (sealed === undefined && !isReference(state.sealed)) return next;
+  const kept = mayWriteHistory(state, context)
+    ? withHistoryStored(entries, sealed, recentEntry(entries, HISTORY_ID) ?? row(), context)
+    : { entries, sealed: sealed && { dueAt: sealed.dueAt, encoded: sealed.encoded } };
+  return stateOf({ ...next, meters, sealed: kept.sealed }, origins, kept.entries, batches, assignment, era);
 }
 
 /** Applies a command that `state` doesn't include, as if it had no sealed periods. */
@@ -237,7 +281,9 @@ function isOutdated(batch: OperationBatch, state: CounterState, value: Value, no
 
 function skipped(state: CounterState, { origin, number }: OperationBatch, time: number): CounterState {
   const record = { origin, number, before: NOTHING, time, verdicts: '', isSkipped: true } as const;
-  return stateOf(state, state.origins, state.entries, withBatch(state, record), state.assignment, state.era);
+  // It has no verdicts, so it displaces none.
+  const batches = withBatch(state, record, Infinity);
+  return stateOf(state, state.origins, state.entries, batches, state.assignment, state.era);
 }
 
 function applyOperations(state: CounterState, batch: OperationBatch, context: ApplyContext): CounterState {
@@ -272,7 +318,8 @@ function applyOperations(state: CounterState, batch: OperationBatch, context: Ap
     initial.account && operations.some(isRefund) ? { ...summary, account: initial.account } : summary;
   const before = reportsTotal || !isTooLarge(replayed.total) ? replayed : masked(replayed);
   const applied = { origin, number, before, time, verdicts };
-  return stateOf(value, state.origins, entries, withBatch(state, applied), assignment, eraOf(value, context));
+  const batches = withBatch(state, applied, budgetsAt(context.stored.version).verdicts);
+  return stateOf(value, state.origins, entries, batches, assignment, eraOf(value, context));
 }
 
 function reportSharedLine(
@@ -285,12 +332,16 @@ function reportSharedLine(
   if (billing && lacksLine(meters, billing)) report(context, { type: 'shared line', plan: billing.plan });
 }
 
-function withBatch({ batches }: CounterState, applied: AppliedBatch): AppliedBatch[] {
+function withBatch(
+  { batches }: CounterState,
+  applied: AppliedBatch,
+  maxVerdictBytes: number,
+): AppliedBatch[] {
   const { origin } = applied;
   const isAlone = batches.every((other) => other.origin === origin);
   return isAlone
     ? [applied]
-    : withoutOldVerdicts([...batches.filter((other) => other.origin !== origin), applied]);
+    : withoutOldVerdicts([...batches.filter((other) => other.origin !== origin), applied], maxVerdictBytes);
 }
 
 /** One for a hold's group and one for each of its meters, which are separate namespaces. */
@@ -310,10 +361,10 @@ function applyKeys(
   let { assignment } = initial;
   // Only holds and grants use tags, and hashing the batch's identity would slow down every keyed add.
   let tag = batch.keyed.some(isEntryOperation) ? firstTagOf(batch) : 0;
+  const { batchVerdicts } = budgetsAt(context.stored.version);
   verdictWriter.begin();
   for (const operation of batch.keyed) {
-    if (verdictWriter.bytes >= MAX_BATCH_VERDICTS_BYTES || (isStale && operation.key.sequence === null))
-      break;
+    if (verdictWriter.bytes >= batchVerdicts || (isStale && operation.key.sequence === null)) break;
     const applied = applyKeyed(
       { value: current.value, entries: current.entries, assignment },
       operation,
@@ -342,12 +393,12 @@ function firstTagOf({ origin, number }: OperationBatch): number {
 }
 
 /** Drops the verdicts of the oldest batches until the rest fit. Their origins can safely submit those operations again. */
-function withoutOldVerdicts(batches: AppliedBatch[]): AppliedBatch[] {
+function withoutOldVerdicts(batches: AppliedBatch[], maxBytes: number): AppliedBatch[] {
   let bytes = 0;
   for (let at = batches.length - 1; at >= 0; at -= 1) {
     const batch = batches[at] as AppliedBatch;
     bytes += batch.verdicts.length;
-    if (bytes > MAX_VERDICTS_BYTES && batch.verdicts !== '') batches[at] = { ...batch, verdicts: '' };
+    if (bytes > maxBytes && batch.verdicts !== '') batches[at] = { ...batch, verdicts: '' };
   }
   return batches;
 }

@@ -34,11 +34,16 @@ export type CounterRequest =
   /** Returns one linearizable page of the counter's live holds, its grants or its activity. */
   | ({ readonly type: 'entries' } & EntryRange)
   /** Returns the latest value that this node knows to be chosen, without contacting other nodes. */
-  | { readonly type: 'local read'; readonly counter: string }
+  | ({ readonly type: 'local read'; readonly counter: string } & ReadOptions)
   | LinearizableRead;
 
+interface ReadOptions {
+  /** Includes the counter's sealed periods, which `usageOf` needs. The read then waits until this node has them, or fails. */
+  readonly withHistory?: boolean;
+}
+
 /** Returns the latest value in the cluster. It needs a majority, but waits for all responsive nodes, which may have 202s. */
-export interface LinearizableRead {
+export interface LinearizableRead extends ReadOptions {
   readonly type: 'linearizable read';
   readonly counter: string;
   /** It fails unless every node replies. */
@@ -232,7 +237,7 @@ export interface Backup<T extends object = object> {
   readonly size: number;
   /**
    * Yields the counters and then the entries, in the order of a backup file, and null for each stored record that is left
-   * out. It returns the number of counters that may lack entries, which is 0 unless the export is local.
+   * out. It returns the number of counters that may lack entries or old periods, which is 0 unless the export is local.
    */
   readonly records: Generator<T | null, number>;
 }

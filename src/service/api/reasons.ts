@@ -5,6 +5,7 @@ import { SEE_RECOVERY, storeFailed } from '../../consensus/membership/results.ts
 import type { NodeId } from '../../consensus/paxos/ballot.ts';
 import { zero } from '../../counter/state/state.ts';
 import type { CounterResult, Result, Unavailable } from './execute.ts';
+import type { NoHistory } from './history-reads.ts';
 import type { CounterCoreReply } from './replies.ts';
 
 export interface Reasons {
@@ -25,6 +26,9 @@ export const KEY_AHEAD_WITHOUT_TIME =
 export const PERIOD_ENDED =
   'the calendar periods that the receiving node computed had ended when the request was applied: check the clocks';
 
+const NO_HISTORY =
+  "this node is still catching up on the counter's usage history; retry, or try another node";
+
 export const OVERLOADED = overloaded('this node is overloaded; retry later');
 
 export const COUNTER_OVERLOADED: Unavailable = {
@@ -33,7 +37,10 @@ export const COUNTER_OVERLOADED: Unavailable = {
 };
 
 /** Failures get a message for the client. Successful writes pass through. */
-export function resultOf(reply: CounterCoreReply, { addressOf, doubts, rejection }: Reasons): CounterResult {
+export function resultOf(
+  reply: CounterCoreReply | NoHistory,
+  { addressOf, doubts, rejection }: Reasons,
+): CounterResult {
   switch (reply.type) {
     case 'applied':
       // A rejection would promise that no attempt with this key counts.
@@ -67,6 +74,8 @@ export function resultOf(reply: CounterCoreReply, { addressOf, doubts, rejection
       const addresses = unresponsive.length === 0 ? unresponsive : unresponsive.map(addressOf);
       return { type: 'read', state: vote?.state ?? zero, slot: vote, time, unresponsive: addresses };
     }
+    case 'no history':
+      return unavailable(NO_HISTORY);
     case 'no time':
       return unavailable(NO_TIME);
     case 'overloaded':

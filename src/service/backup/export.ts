@@ -14,13 +14,15 @@ import {
   type StoredCounter,
 } from '../../consensus/store/store.ts';
 import { stateIn } from '../../counter/machine.ts';
-import { unsealed } from '../../counter/state/sealed.ts';
-import { type CounterState, closedValue } from '../../counter/state/state.ts';
+import { HISTORY_ID } from '../../counter/state/history-entry.ts';
+import { withoutSealedPeriods } from '../../counter/state/sealed.ts';
+import { type CounterState, closedValue, zero } from '../../counter/state/state.ts';
 import { ttlFrom, type Value, valueAt } from '../../counter/value.ts';
 import type { Backup, RowSelection } from '../api/execute.ts';
 import { isShadowName } from '../api/names.ts';
 import { FinishedRequests } from './finished-requests.ts';
 import { type BackupRecord, entryRecordOf, hasState, recordOf } from './records.ts';
+import { requireAllPeriods, withAllPeriods } from './snapshot-history.ts';
 
 export interface ExportOptions extends Partial<Pick<Backup, 'cluster'>> {
   /** The snapshot's own node, if the export is local. Null if the snapshot is linearizable. */
@@ -56,19 +58,20 @@ export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<Bac
   };
 }
 
-/** The states of the counters whose names start with `prefix`, in byte order. By default, they are the chosen ones. */
+/** The states of the counters whose names start with `prefix`, in byte order. By default, they are the chosen ones, with all of their periods. */
 export function* statesUnder(
   snapshot: Snapshot,
   prefix: string,
-  voteOf = (register: CounterRegister) => register.chosen,
+  stateFrom = (name: string, { chosen }: CounterRegister) =>
+    requireAllPeriods(snapshot, name, stateIn(chosen)),
 ): Generator<readonly [string, CounterState]> {
-  const stateOf = (register: CounterRegister | null) =>
-    closedState(stateIn(register && voteOf(register)), snapshot, 0);
+  const stateOf = (name: string, register: CounterRegister | null) =>
+    closedState(register === null ? zero : stateFrom(name, register), snapshot, 0);
   // A range excludes its start, and the prefix can be a name itself.
-  if (prefix !== '') yield [prefix, stateOf(snapshot.register(prefix))];
+  if (prefix !== '') yield [prefix, stateOf(prefix, snapshot.register(prefix))];
   for (const [name, { register }] of snapshot.counters(prefix || null)) {
     if (!name.startsWith(prefix)) return;
-    yield [name, stateOf(isShadowName(name) ? null : register)];
+    yield [name, stateOf(name, isShadowName(name) ? null : register)];
   }
 }
 
@@ -86,12 +89,14 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Records {
   const pointOf = (name: string) => (options.stale?.has(name) ? null : commitPoint);
   const openVoteOf = (name: string, register: CounterRegister) =>
     self === null ? null : openVote(register, pointOf(name));
-  const stateOf = (name: string, register: CounterRegister | null) =>
-    closedState(
-      stateIn(register && (openVoteOf(name, register) ?? register.chosen)),
-      snapshot,
-      isSynchronized ? now : 0,
-    );
+  /** A node that is catching up, or is damaged, may have a state without its version of the history entry. */
+  const lackingHistory = new Set<string>();
+  const stateOf = (name: string, register: CounterRegister | null) => {
+    const stored = stateIn(register && (openVoteOf(name, register) ?? register.chosen));
+    const whole = (self === null ? requireAllPeriods : withAllPeriods)(snapshot, name, stored);
+    if (whole === null) lackingHistory.add(name);
+    return closedState(whole ?? withoutSealedPeriods(stored), snapshot, isSynchronized ? now : 0);
+  };
   const requests = new FinishedRequests(snapshot, (name) => stateOf(name, snapshot.register(name)));
   const time = isSynchronized ? now : null;
   for (const row of snapshot.unfinished) {
@@ -108,7 +113,7 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Records {
     const rows = mayLackRows ? rowsAbove(state.entries, name, pointOf(name)) : [];
     for (const row of rows) requests.finish(row, time);
     unstored.push(...rows);
-    if (compareVotes(state.entries.floor, commitPoint) > 0) incomplete += 1;
+    if (lackingHistory.delete(name) || compareVotes(state.entries.floor, commitPoint) > 0) incomplete += 1;
     let value = requests.valueOf(name, state);
     if (isSynchronized) value = currentValue(value, now);
     for (const { number, amount } of self === null ? [] : batchesOf(pending))
@@ -117,7 +122,8 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Records {
     yield isShadowName(name) ? null : hasState(record) ? record : only && { name, removed: true };
   }
   const entryOf = (stored: EntryRow | null) => {
-    const row = stored && requests.rowOf(stored);
+    // The counter's own record has the periods of its history entry.
+    const row = stored === null || stored.id === HISTORY_ID ? null : requests.rowOf(stored);
     return row !== null && row.expiresAt > acks.horizon ? entryRecordOf(row) : null;
   };
   if (only === null)
@@ -136,9 +142,8 @@ function removedEntry(key: string): Removal {
   return { name: key.slice(0, -ID_LENGTH), id: key.slice(-ID_LENGTH), removed: true };
 }
 
-/** The state with all its periods. Ends what the closed time has ended but a clock that shows `now` would not. */
-function closedState(stored: CounterState, { shared }: Snapshot, now: number): CounterState {
-  const state = unsealed(stored);
+/** Ends what the closed time has ended but a clock that shows `now` would not. */
+function closedState(state: CounterState, { shared }: Snapshot, now: number): CounterState {
   const value = closedValue(state, shared.acks.closed, now);
   return value === null ? state : { ...state, ...value };
 }

@@ -98,7 +98,7 @@ export async function restoreEntry(api: Api, record: EntryRecord, overwrite: boo
 }
 
 async function read({ execute }: Api, counter: string): Promise<Existing | Unsettled> {
-  const request = { type: 'linearizable read', counter, all: false } as const;
+  const request = { type: 'linearizable read', counter, all: false, withHistory: true } as const;
   const result = await new Promise<Result<'linearizable read'>>((done) => execute(request, done));
   if (result.type !== 'read')
     return { outcome: 'unavailable', ...(result.reason && { reason: result.reason }) };

@@ -1,4 +1,3 @@
-import { MAX_RECENT_ENTRIES_BYTES } from '../../base/limits.ts';
 import type { PeerMessage, Transport } from '../../consensus/cluster/messages.ts';
 import type { CommitReason, Engine, EngineTracer } from '../../consensus/engine/engine.ts';
 import type { LoadedCounter } from '../../consensus/engine/loaded-counters.ts';
@@ -8,6 +7,7 @@ import { type Acks, NO_ACKS } from '../../consensus/register/acks.ts';
 import type { CounterEffect } from '../../consensus/register/counter.ts';
 import type { EntryRow, RecentEntries } from '../../consensus/register/recent-entries.ts';
 import { ID_LENGTH } from '../../consensus/register/recent-entries.ts';
+import { LATEST_VERSION } from '../../consensus/register/version.ts';
 import {
   type Chosen,
   type CounterRegister,
@@ -19,6 +19,7 @@ import {
   wrapStore,
 } from '../../consensus/store/store.ts';
 import type { OperationReply } from '../../counter/batching/operation-reply.ts';
+import { budgetsAt } from '../../counter/state/budgets.ts';
 import type { Command } from '../../counter/state/state.ts';
 import {
   acksText,
@@ -64,8 +65,9 @@ export class TraceRecorder implements EngineTracer {
   readonly #registers = new WeakMap<LoadedCounter, CounterRegister>();
   /** A read round is recorded once, not for each node that it asks. */
   #lastRound: RoundId | null = null;
-  /** The rows that were looked up for the vote that is being built. */
-  readonly #lookups = new Set<string>();
+  /** The rows that were looked up in the step that is running, and in the one whose effects are being executed. */
+  #newLookups = new Set<string>();
+  #lookups = new Set<string>();
 
   constructor(tracer: Tracer, self: NodeId) {
     this.#tracer = tracer;
@@ -153,7 +155,7 @@ export class TraceRecorder implements EngineTracer {
   }
 
   lookedUp(id: string, row: EntryRow | null): void {
-    this.#lookups.add(row === null ? id : rowText(row));
+    this.#newLookups.add(row === null ? id : rowText(row));
   }
 
   termBegun(ballot: Ballot): void {
@@ -182,6 +184,9 @@ export class TraceRecorder implements EngineTracer {
   }
 
   stepped(loaded: LoadedCounter): void {
+    // A step can look up a row and then propose nothing. That lookup must not be attributed to a later vote.
+    [this.#lookups, this.#newLookups] = [this.#newLookups, this.#lookups];
+    this.#newLookups.clear();
     if (this.#registers.has(loaded)) return;
     const { name, durable, durablePending } = loaded.counter;
     this.#registers.set(loaded, durable);
@@ -367,12 +372,13 @@ export class TraceRecorder implements EngineTracer {
     if (runs.length === 0 && floor === null && this.#lookups.size === 0) return null;
     const lookups = [...this.#lookups];
     this.#lookups.clear();
+    const rows = this.#engine?.entries;
     return {
       floor: nullable(floor, idText),
       stamps: runs.map(({ stamp }) => nullable(stamp, idText) ?? 'none'),
       lookups,
-      isFull: this.#engine?.entries.isFull ?? false,
-      capacity: this.#engine?.entries.maxRecentBytes ?? MAX_RECENT_ENTRIES_BYTES,
+      isFull: rows?.isFull ?? false,
+      capacity: rows?.maxRecentBytes ?? budgetsAt(rows?.version ?? LATEST_VERSION).recentEntries,
     };
   }
 

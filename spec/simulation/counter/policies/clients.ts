@@ -29,6 +29,7 @@ import type {
 import { grantKey, withKey } from '../../../../src/service/api/keys.ts';
 import { resultOf } from '../../../../src/service/api/reasons.ts';
 import type { CounterCoreReply } from '../../../../src/service/api/replies.ts';
+import { requireAllPeriods } from '../../../../src/service/backup/snapshot-history.ts';
 import { REASONS, viewOf } from '../../../service/api/cluster.ts';
 import { readSnapshot, type SnapshotResult } from '../../snapshot.ts';
 import { Violation } from '../../violation.ts';
@@ -134,7 +135,8 @@ export class Clients {
       // A slow flush can outlast the faults, and with it the last report (seed 7612603).
       if (result.type !== 'snapshot') return succeeded && this.report(node, all, succeeded);
       for (const [counter, { reports, uses }] of this.accounts) {
-        const state = stateIn(result.snapshot.register(counter)?.chosen);
+        const stored = stateIn(result.snapshot.register(counter)?.chosen);
+        const state = requireAllPeriods(result.snapshot, counter, stored);
         const periods = usageOf(state, time, closed);
         journal?.note(`${node} reports ${counter} as of ${time}: ${periods.map(rowOf).join(', ')}`);
         reports.push({ time, periods });

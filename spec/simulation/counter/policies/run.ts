@@ -33,7 +33,7 @@ const TIMEOUT_MS = 8_000;
 const RECOVERY_DELAY_TICKS = 25;
 
 /** A leap is like a pause of all nodes, links and disks: whatever is in flight arrives that much later. */
-class Clock {
+export class Clock {
   readonly #agenda: EventQueue;
   #leaped = 0;
   #peak = 0;

@@ -2,7 +2,7 @@
 
 import { deepStrictEqual } from 'node:assert/strict';
 import type { NodeId } from '../../../../src/consensus/paxos/ballot.ts';
-import { rowsAbove } from '../../../../src/consensus/register/recent-entries.ts';
+import { type Entry, recentEntry, rowsAbove } from '../../../../src/consensus/register/recent-entries.ts';
 import type { BatchNumber } from '../../../../src/consensus/register/state.ts';
 import { creditsLeft, takenFrom } from '../../../../src/counter/accounts/credits.ts';
 import { paidBy } from '../../../../src/counter/accounts/ledger.ts';
@@ -14,6 +14,7 @@ import {
   NAMESPACES,
 } from '../../../../src/counter/entries/entry.ts';
 import { held, heldIn } from '../../../../src/counter/holds/hold-groups.ts';
+import { HISTORY_ID, withHistoryLoaded } from '../../../../src/counter/state/history-entry.ts';
 import { unsealed } from '../../../../src/counter/state/sealed.ts';
 import type { CounterState } from '../../../../src/counter/state/state.ts';
 import type { Value } from '../../../../src/counter/value.ts';
@@ -85,7 +86,9 @@ export function checkCredits(
   const entries = new Map<string, GrantEntry>();
   /** A refund to a revoked grant raises what is gone, without writing its entry. */
   const gone = new Map<number, bigint>();
+  let history: Entry | null = null;
   for (const state of states) {
+    history = recentEntry(state.entries, HISTORY_ID) ?? history;
     const time = times.get(state) as number;
     // After the last report, lines and grants reach the end of their retention.
     if (time > EPOCH + 4.5 * account.customer.cycle.length) break;
@@ -98,7 +101,9 @@ export function checkCredits(
       gone.set(tag, takenFrom(grant));
       return grant.used;
     });
-    const credited = sum(unsealed(state).meters, ({ ledger }) => paidBy('credited', ledger));
+    const loaded = withHistoryLoaded(state, () => history, 0);
+    demand(loaded !== null, 'a state refers to an earlier version of its history entry');
+    const credited = sum(unsealed(loaded as CounterState).meters, ({ ledger }) => paidBy('credited', ledger));
     demand(used === credited, `the grants have paid ${hex(used)}, but the lines have ${hex(credited)}`);
   }
   for (const { id, amount, expires, taken } of account.grants) {

@@ -8,6 +8,7 @@ import { isClosed, isMeterOf, type Limit, type Meter } from '../../../counter/li
 import { usageOf } from '../../../counter/limits/usage.ts';
 import type { DefinedPolicy } from '../../../counter/policy/policies.ts';
 import { spanOf } from '../../../counter/policy/syntax.ts';
+import { withoutSealedPeriods } from '../../../counter/state/sealed.ts';
 import { expiresAt, type Value, visibleValue } from '../../../counter/value.ts';
 import type { Read, Result, Unavailable, Unknown } from '../../../service/api/execute.ts';
 import { shadowName } from '../../../service/api/names.ts';
@@ -92,14 +93,17 @@ export interface Copy {
   readonly policy: DefinedPolicy | null;
 }
 
+/** With `latest`, the copy lacks the sealed periods, so it never has to wait for them. */
 export async function readCopy(
   { execute, service }: App,
   name: string,
+  periods: 'all' | 'latest' = 'all',
 ): Promise<Copy | Unavailable | Unknown> {
-  const read = (counter: string) =>
-    new Promise<Result<'local read'>>((done) => execute({ type: 'local read', counter }, done));
-  const own = await read(name);
-  if (own.type !== 'read') return own;
+  const read = (counter: string, withHistory = false) =>
+    new Promise<Result<'local read'>>((done) => execute({ type: 'local read', counter, withHistory }, done));
+  const found = await read(name, periods === 'all');
+  if (found.type !== 'read') return found;
+  const own = periods === 'all' ? found : { ...found, state: withoutSealedPeriods(found.state) };
   const policy = assignablePolicy(service, name);
   const charged = policy?.mode === 'shadow' ? await read(shadowName(name)) : own;
   return charged.type === 'read' ? { type: 'copy', own, charged, policy } : charged;

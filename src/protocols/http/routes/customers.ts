@@ -362,7 +362,7 @@ function namesInUse({ records, values, assignments, withHolds }: Listing): strin
 
 /** Null if the counter is only a record that waits to be purged. */
 async function rowOf(app: App, name: string, rejection: LatestRejection | null): Promise<Customer | null> {
-  const copy = await readCopy(app, name);
+  const copy = await readCopy(app, name, 'latest');
   if (copy.type !== 'copy') return null;
   const customer = customerOf(app, name, copy, rejection);
   if (!customer.isKnown) return null;

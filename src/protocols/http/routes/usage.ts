@@ -117,7 +117,7 @@ async function readUsage(call: Call, mayFinalize = true): Promise<UsageRead> {
   // The clocks were set back, so there may be new writes with earlier times.
   if (finality.closed.time > call.app.service.now) finality.closed = NOTHING_CLOSED;
   const { closed } = finality;
-  const read = await run(call, accountRead(call.name, call.app.service));
+  const read = await run(call, { ...accountRead(call.name, call.app.service), withHistory: true });
   if (read.type !== 'read') return read;
   const { state } = read;
   const periods = usageOf(state, read.time, closed);
