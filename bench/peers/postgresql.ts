@@ -147,7 +147,7 @@ async function start(directory: string, add: Add, roundTrip?: number): Promise<S
     );
 
   const distance = roundTrip === undefined ? null : new Distance(roundTrip);
-  const running = startOrStop(servers, async () => {
+  const running: Promise<SummingPeer> = startOrStop(servers, async () => {
     const primary = join(directory, 'primary');
     await run(
       tool('initdb'),

@@ -4,13 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { Redis } from 'ioredis';
-import { checkOut, hasCommit } from '../check-out.ts';
+import { checkOut, hasCommit, RELEASE_2_0_0 } from '../check-out.ts';
 import { eventually, ProcessCluster, REDIS_HOST, redisFlags, toleratePauses } from '../cluster/processes.ts';
 import { mountDisk, resizeDisk } from '../consensus/store/disk.ts';
 
-const RELEASE = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
-
-(hasCommit(RELEASE) ? test : test.skip)(
+(hasCommit(RELEASE_2_0_0) ? test : test.skip)(
   '2.0.0 and this code replicate for each other, whichever leads',
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-2.0.0-'));
@@ -22,7 +20,7 @@ const RELEASE = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
     if (!old || !first || !second) return t.fail();
     await old.stop('SIGKILL');
     await cluster.lose(old);
-    old.program = join(checkOut(RELEASE, directory), 'src/quorate.mjs');
+    old.program = join(checkOut(RELEASE_2_0_0, directory), 'src/quorate.mjs');
     await old.start();
     await cluster.configure();
 
@@ -56,7 +54,7 @@ const RELEASE = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
   },
 );
 
-(hasCommit(RELEASE) ? test : test.skip)(
+(hasCommit(RELEASE_2_0_0) ? test : test.skip)(
   '2.0.0 serves beside a full node of this code, until the nodes with space are no majority',
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-2.0.0-'));
@@ -70,7 +68,7 @@ const RELEASE = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
       await node.stop('SIGKILL');
       await cluster.lose(node);
     }
-    old.program = join(checkOut(RELEASE, directory), 'src/quorate.mjs');
+    old.program = join(checkOut(RELEASE_2_0_0, directory), 'src/quorate.mjs');
     mkdirSync(cluster.home(full));
     if (!(await mountDisk(t, cluster.home(full), 'size=24m'))) return;
     t.teardown(async () => void (await full.stop('SIGKILL')));

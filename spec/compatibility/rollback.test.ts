@@ -6,10 +6,9 @@ import { join } from 'node:path';
 import test from 'ava';
 import { countersIn } from '../app/cli/backups.ts';
 import { quorate } from '../app/cli/quorate.ts';
-import { checkOut, hasCommit } from '../check-out.ts';
+import { checkOut, hasCommit, RELEASE_2_0_0 } from '../check-out.ts';
 import { eventually, NodeProcess, ProcessCluster, toleratePauses } from '../cluster/processes.ts';
 
-const RELEASE = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
 const NAMES = Array.from({ length: 300 }, (_, at) => `customer-${at}`);
 
 /** Has a release move all records of a stopped node to its data file. With a journal of one byte, each write is a checkpoint. */
@@ -24,13 +23,13 @@ function checkpoint(store: string, directory: string): void {
   execFileSync(process.execPath, ['--input-type=module', '--eval', program, directory]);
 }
 
-(hasCommit(RELEASE) ? test : test.skip)(
+(hasCommit(RELEASE_2_0_0) ? test : test.skip)(
   'a canary goes from 2.0.0 to this code, back and forward again without a false alarm, and then the cluster follows',
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-2.0.0-'));
     t.teardown(() => rmSync(directory, { recursive: true }));
     toleratePauses();
-    const code = checkOut(RELEASE, directory);
+    const code = checkOut(RELEASE_2_0_0, directory);
     const OLD = { program: join(code, 'src/quorate.mjs'), store: join(code, 'src/store/lmdb-store.ts') };
     const NEW = {
       program: NodeProcess.defaultProgram,

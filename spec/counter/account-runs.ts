@@ -15,6 +15,7 @@ import { applyOperation, type BatchedOperation, resolved } from '../../src/count
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
+import { HISTORY_ID } from '../../src/counter/state/history-entry.ts';
 import { isDead, valueIn, zero } from '../../src/counter/state/state.ts';
 import { encodeState } from '../../src/counter/state/state-format.ts';
 import { type Expiry, visibleValue } from '../../src/counter/value.ts';
@@ -35,7 +36,7 @@ import {
 } from '../simulation/counter/lifecycle/account-model.ts';
 import { admissionOf } from '../simulation/counter/policies/votes.ts';
 import { must } from '../simulation/violation.ts';
-import { FakeRows, runOn } from './batches.ts';
+import { FakeRows, loaded, runOn } from './batches.ts';
 import { add, commit, hold, resize, voidHold } from './operations.ts';
 
 const STEPS = 150;
@@ -404,7 +405,9 @@ class Run {
 
   #compareGrants(): void {
     const { now, grants, credits } = this.#model;
-    const entries = [...this.#entries.values()].map(decodeContent);
+    const entries = [...this.#entries].flatMap(([id, content]) =>
+      id === HISTORY_ID ? [] : decodeContent(content),
+    );
     const erase = entries.find((one) => one.type === 'activity');
     const value = visibleValue(this.#state, now);
     const listed = creditsJson({
@@ -432,7 +435,7 @@ class Run {
   /** A period that was cut shares its name with the next one. */
   #compareLines(): void {
     const model = this.#model;
-    const actual = usageOf(this.#state, model.now).map((row) => {
+    const actual = usageOf(loaded(this.#state, this.#rows), model.now).map((row) => {
       const { calendar, end, plan, included, credited, over, held } = row;
       const { unit, anchor, isInstant } = partsOf(calendar);
       return `${unit}/${isInstant ? anchor % LENGTHS.week : anchor} ${end}: ${plan} ${included}/${credited}/${over}, ${held} held`;

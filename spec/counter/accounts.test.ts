@@ -19,7 +19,7 @@ import { valueAt } from '../../src/counter/value.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
 import { type Quota, quotasOf, remainingIn } from '../../src/service/api/quotas.ts';
 import { CounterRecord, recordOf, restoredValue } from '../../src/service/backup/records.ts';
-import { FakeRows, keyed, runOn } from './batches.ts';
+import { FakeRows, keyed, loaded, runOn } from './batches.ts';
 import { add, commit, hold, resize } from './operations.ts';
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
@@ -74,14 +74,16 @@ class Customer {
 
   /** Each line as `plan included/credited/over`. */
   get lines(): string[] {
-    return usageOf(this.state, this.now).map(
+    return usageOf(loaded(this.state, this.rows), this.now).map(
       (one) => `${one.plan} ${one.included}/${one.credited}/${one.over}`,
     );
   }
 
   get periods(): string[] {
     const text = (time: number) => new Date(time).toISOString().slice(5, 13);
-    return usageOf(this.state, this.now).map(({ start, end }) => `${text(start)}..${text(end)}`);
+    return usageOf(loaded(this.state, this.rows), this.now).map(
+      ({ start, end }) => `${text(start)}..${text(end)}`,
+    );
   }
 
   get left(): number {

@@ -1,5 +1,6 @@
 /** Builds batches, and runs them through a state as the proposer and the origin would. */
 
+import { present } from '../../src/base/assert.ts';
 import { MAX_RETENTION_MS } from '../../src/base/limits.ts';
 import type { Ballot, VoteId } from '../../src/consensus/paxos/ballot.ts';
 import type { ClosedTimes } from '../../src/consensus/register/closed-time.ts';
@@ -17,6 +18,7 @@ import {
   type KeyedOperation,
 } from '../../src/counter/operation.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
+import { HISTORY_ID, withHistoryLoaded } from '../../src/counter/state/history-entry.ts';
 import {
   type CounterState,
   lastAppliedBatch,
@@ -59,6 +61,12 @@ export class FakeRows implements StoredEntries {
 }
 
 export const NO_ROWS: StoredEntries = Object.freeze(new FakeRows());
+
+/** `state` as a reader gets it from a node with these rows. */
+export function loaded(state: CounterState, stored = NO_ROWS): CounterState {
+  const row = () => stored.get('apples', HISTORY_ID);
+  return present(withHistoryLoaded(state, row, stored.horizon), "the state's history entry");
+}
 
 /** The context of a proposer whose time is `now`. */
 export function at(now: number, stored = NO_ROWS): ApplyContext {

@@ -4,8 +4,9 @@ import test from 'ava';
 import { MAX_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../src/base/limits.ts';
 import { registerMachine } from '../../src/consensus/register/machine.ts';
 import { bytesOf, recentEntry, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
+import { OLDEST_VERSION, releaseOf, VERSION_2_1 } from '../../src/consensus/register/version.ts';
 import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
-import type { BatchedOperation } from '../../src/counter/operation.ts';
+import type { BatchedOperation, KeyedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { BUDGETS } from '../../src/counter/state/budgets.ts';
 import {
@@ -194,26 +195,29 @@ test("a key that isn't recent waits for the commit point to reach the state's fl
   t.deepEqual(typesAt(zero, 't1.a/2', 't1.a/3'), ['counted', 'deferred', 'deferred', 'deferred']);
 });
 
-test('a new key waits for space among the recent entries, but a retry does not', (t) => {
-  const operations = Array.from({ length: 300 }, (_, key) => keyed(add(1n), `${key}`));
-  const { state } = run(
-    run(zero, NOW, ...operations.slice(0, 128)).state,
-    NOW,
-    ...operations.slice(128, 256),
-  );
-  t.is(state.total, BigInt(stampsOf(state).length));
-  t.true(state.total > 190n && state.total < 220n, `${state.total}`);
-  t.deepEqual(typesOf(run(state, NOW, ...operations.slice(0, 1), ...operations.slice(-1)).results), [
-    'counted',
-    'deferred',
-  ]);
-});
+for (const [version, least, most] of [
+  [OLDEST_VERSION, 190n, 220n],
+  [VERSION_2_1, 760n, 880n],
+] as const)
+  test(`a new key waits for space among the recent entries of ${releaseOf(version)}, but a retry does not`, (t) => {
+    const operations = Array.from({ length: 1_024 }, (_, key) => keyed(add(1n), `${key}`));
+    // Nothing is evicted, because the node has no commit point.
+    const send = (before: CounterState, ...batch: KeyedOperation[]) =>
+      runOn(Object.assign(new FakeRows(), { version }), before, NOW, ...batch);
+    let state = zero;
+    for (let at = 0; at < operations.length; at += 128)
+      ({ state } = send(state, ...operations.slice(at, at + 128)));
+    t.is(state.total, BigInt(stampsOf(state).length));
+    t.true(state.total > least && state.total < most, `${state.total}`);
+    const { results } = send(state, ...operations.slice(0, 1), ...operations.slice(-1));
+    t.deepEqual(typesOf(results), ['counted', 'deferred']);
+  });
 
 test('recent entries that are replaced by longer ones stay within their limit', (t) => {
   const long = { type: 'set', total: 10n ** 999n, expiry: null, only: [] } as const;
   let state = zero;
   for (const [number, operation] of [add(1n), long].entries())
-    for (let seed = 0; seed < 100; seed += 1)
+    for (let seed = 0; seed < 400; seed += 1)
       ({ state } = run(state, NOW, keyed(operation, sequence(number + 1, seed))));
   t.true(bytesOf(state.entries) < BUDGETS.recentEntries + 1_000, `${bytesOf(state.entries)}`);
 });
@@ -250,7 +254,9 @@ test('a full node rejects new keys and holds without changing anything, and stil
 
 test('the verdicts of the oldest batches are dropped to save space, and their retries get the same results', (t) => {
   const operations = Array.from({ length: 128 }, (_, key) => keyed(add(1n), `${key}`));
-  const batches = [...'abcdefghij'].map((origin) => batchAt(NOW, origin, add(0n), ...operations));
+  const batches = [...'abcdefghijklmnopqrstuvwxy'].map((origin) =>
+    batchAt(NOW, origin, add(0n), ...operations),
+  );
   const state = batches.reduce((before, batch) => apply(before, batch, at(NOW)), zero);
   t.true(state.batches.reduce((bytes, { verdicts }) => bytes + verdicts.length, 0) <= BUDGETS.verdicts);
   const [first, last] = [batches.at(0), batches.at(-1)].map((batch) => batch && resultsIn(state, batch));

@@ -14,7 +14,7 @@ import { ERASE } from '../../src/counter/ops/erase.ts';
 import { deadAt, valueIn, zero } from '../../src/counter/state/state.ts';
 import { encodeState } from '../../src/counter/state/state-format.ts';
 import { summaryOf, valueAt } from '../../src/counter/value.ts';
-import { FakeRows, keyed, runOn } from './batches.ts';
+import { FakeRows, keyed, loaded, runOn } from './batches.ts';
 import { add, commit, extend, hold, rate, resize } from './operations.ts';
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
@@ -34,10 +34,10 @@ function charge(amount: bigint, now: number, calendar = 'month/1/UTC', history =
 
 class Customer {
   state = zero;
-  readonly #stored = new FakeRows();
+  readonly stored = new FakeRows();
 
   run(now: number, ...operations: BatchedOperation[]) {
-    const { state, results } = runOn(this.#stored, this.state, now, ...operations);
+    const { state, results } = runOn(this.stored, this.state, now, ...operations);
     this.state = decodeState(encodeState(state));
     return results;
   }
@@ -47,12 +47,15 @@ class Customer {
   }
 
   rows(now: number) {
-    return usageOf(this.state, now).map(({ start, end, used }) => [start, end, used]);
+    return usageOf(loaded(this.state, this.stored), now).map(({ start, end, used }) => [start, end, used]);
   }
 
   /** The sum of the rows of the period that starts at `from`. */
   billed(from: number, now: number) {
-    return usageOf(this.state, now).reduce((sum, { start, used }) => (start === from ? sum + used : sum), 0n);
+    return usageOf(loaded(this.state, this.stored), now).reduce(
+      (sum, { start, used }) => (start === from ? sum + used : sum),
+      0n,
+    );
   }
 }
 
@@ -126,7 +129,7 @@ test('beyond the maximum, the oldest periods of the shortest unit are dropped, a
       charge(amount + 1n, now, 'hour/1/Asia/Tokyo', 36),
     );
   customer.run(now, hold('job', 5n, { limits: charge(0n, FEB).limits }));
-  const periods = usageOf(customer.state, now);
+  const periods = usageOf(loaded(customer.state, customer.stored), now);
   t.is(periods.length, MAX_CLOSED_PERIODS + 1);
   t.like([periods[0], periods[1], periods.at(-1)], [{ used: 99n }, { used: 8n }, { held: 5n }]);
 });
@@ -182,7 +185,10 @@ test('history adds up to what was counted, whatever resets the counter', (t) => 
       if (kind === 'add') counted += 3n;
       if (kind === 'commit') committed.add(id);
     }
-    const billed = usageOf(customer.state, now).reduce((sum, { used }) => sum + used, 0n);
+    const billed = usageOf(loaded(customer.state, customer.stored), now).reduce(
+      (sum, { used }) => sum + used,
+      0n,
+    );
     t.is(billed, counted + 6n * BigInt(committed.size));
   });
   fc.assert(property, { numRuns: 20, seed: 1, endOnFailure: true });

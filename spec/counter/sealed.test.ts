@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { evicted, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
+import { LATEST_VERSION, OLDEST_VERSION } from '../../src/consensus/register/version.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { ANY_REQUEST } from '../../src/counter/entries/digest.ts';
 import { boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
@@ -29,7 +30,7 @@ import { summaryOf, type Value } from '../../src/counter/value.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
 import { seeds } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
-import { at, FakeRows, keyed, opsBatch, resultsIn, sumBatch } from './batches.ts';
+import { at, FakeRows, keyed, loaded, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
 import { add, commit, extend, hold, resize, voidHold } from './operations.ts';
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
@@ -56,12 +57,13 @@ class Replica {
     rows.commitPoint = { ballot: BALLOT, slot: vote.slot };
     const state = decodeState(encodeState(vote.state));
     this.state = state;
+    const whole = loaded(state, rows);
     const results = command.type === 'ops' ? resultsIn(state, command) : [];
     return {
       results: results?.map((one) => ('value' in one ? { ...one, value: shown(one.value, now) } : one)),
-      value: sorted(valueIn(unsealed(state))),
+      value: sorted(valueIn(unsealed(whole))),
       read: shown(valueIn(state), now),
-      usage: usageOf(state, now)
+      usage: usageOf(whole, now)
         .map((row) => Object.values(row).join())
         .sort(),
       deadAt: deadAt(state),
@@ -134,6 +136,8 @@ function compareRuns(t: ExecutionContext, seed: number): [sealed: number, untouc
   const [actual, expected] = [new Replica(apply), new Replica(applyUnsealed)];
   const counts: [number, number] = [0, 0];
   let [now, policy] = [500_000 * HOUR, randomPolicy(random)];
+  // Every third run begins with its sealed periods inline.
+  const upgradeAt = seed % 3 === 0 ? STEPS / 2 : 0;
   for (let step = 1; step <= STEPS; step += 1) {
     now += random.pick([0, 0, 1_000, HOUR, HOUR, 7 * HOUR, DAY]);
     if (random.chance(0.02)) now += random.pick([-4 * DAY, -DAY, -HOUR, 9 * DAY]);
@@ -148,12 +152,13 @@ function compareRuns(t: ExecutionContext, seed: number): [sealed: number, untouc
     const command = random.chance(0.05)
       ? sumBatch('b', step, 1n)
       : { ...opsBatch('a', step, ...operations), time: now };
-    const before = actual.state.sealed?.encoded;
+    actual.rows.version = step < upgradeAt ? OLDEST_VERSION : LATEST_VERSION;
+    const before = actual.state.sealed;
     const [one, other] = [actual.run(command, now), expected.run(command, now)];
     // Ava's comparison is slow.
     if (!isDeepStrictEqual(one, other)) t.deepEqual(one, other, `seed ${seed}, step ${step}`);
     if (before !== undefined) counts[0] += 1;
-    if (before !== undefined && before === actual.state.sealed?.encoded) counts[1] += 1;
+    if (before !== undefined && isDeepStrictEqual(before, actual.state.sealed)) counts[1] += 1;
   }
   return counts;
 }
@@ -181,24 +186,21 @@ test('a hold that reserves nothing still finds its period, for as long as it may
   t.deepEqual([...results, send(3.5, extend('h', DAY))], ['counted', 'counted', 'counted', 'hold too long']);
 });
 
-function twoYearsOld(): CounterState {
+function twoYearsOld(rows = new FakeRows()): CounterState {
   const limits = ['day/1/UTC', 'month/1/UTC'].map(
     (calendar): Limit => ({ type: 'calendar', max: 999n, calendar, ends: [0, 0], history: 31 }),
   );
   let state = zero;
   for (let day = 0, now = Date.UTC(2028, 0, 15); day < 731; day += 1, now += DAY)
-    state = apply(
-      state,
-      opsBatch('a', day, { ...add(1n), ...boundsAt({ ...UNBOUNDED, limits }, now) }),
-      at(now),
-    );
+    ({ state } = runOn(rows, state, now, { ...add(1n), ...boundsAt({ ...UNBOUNDED, limits }, now) }));
   return state;
 }
 
 test('a write to a two-year-old customer sees only the latest periods, and a report sees all', (t) => {
-  const state = decodeState(encodeState(twoYearsOld()));
+  const rows = new FakeRows();
+  const state = decodeState(encodeState(twoYearsOld(rows)));
   t.is(state.meters.length, 4);
-  t.is(usageOf(state, Date.UTC(2030, 0, 14)).length, 25 + 33);
+  t.is(usageOf(loaded(state, rows), Date.UTC(2030, 0, 14)).length, 25 + 33);
 });
 
 test('malformed sealed periods count as none', (t) => {

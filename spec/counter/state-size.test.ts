@@ -39,13 +39,14 @@ import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
 import { BUDGETS } from '../../src/counter/state/budgets.ts';
+import { HISTORY_ID } from '../../src/counter/state/history-entry.ts';
 import { unsealed } from '../../src/counter/state/sealed.ts';
 import { apply, type Command, type CounterState, zero } from '../../src/counter/state/state.ts';
 import { encodeState } from '../../src/counter/state/state-format.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
 import { MAX_IMPORT_DIGITS } from '../../src/service/backup/records.ts';
 import { slowTest } from '../extent.ts';
-import { at, FakeRows, keyed, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
+import { at, FakeRows, keyed, loaded, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
 import { add, extend, hold, onHold, resetAfter, voidHold } from './operations.ts';
 import { uuidAt } from './uuids.ts';
 
@@ -269,15 +270,15 @@ test('the largest lines and grants take less than 150 kB, and no summary or stor
   const adversary = new Adversary({ stored, state });
   const write = { ...add(1n), ...boundsAt(planWith(0, 1), WORST.now) };
   for (const origin of ORIGINS) adversary.send(origin, write, keyed(write, origin));
-  const { batches, entries, meters } = unsealed(adversary.state);
+  const { batches, entries, meters } = unsealed(loaded(adversary.state));
   const copies = [
     ...batches.map(({ before }) => before),
     ...batches
       .flatMap(({ verdicts }) => decodeVerdicts(verdicts))
       .map((one) => (one as { result: OperationResult }).result.value),
-    ...rowsAbove(entries, 'apples', null).map(
-      ({ content }) => (decodeContent(content) as { result: OperationResult }).result.value,
-    ),
+    ...rowsAbove(entries, 'apples', null)
+      .filter(({ id }) => id !== HISTORY_ID)
+      .map(({ content }) => (decodeContent(content) as { result: OperationResult }).result.value),
   ];
   t.log(`${size} bytes, and ${adversary.largest} with 25 nodes`);
   t.is(meters.filter(({ ledger }) => ledger?.lines.length === MAX_LINES).length, MAX_HISTORY + 1);
@@ -287,7 +288,7 @@ test('the largest lines and grants take less than 150 kB, and no summary or stor
       copy.meters.every(({ ledger }) => (ledger?.lines.length ?? 0) <= 1) &&
         copy.account?.grants.length === 1,
     );
-  t.true(size < 150_000 && adversary.largest < size + 30_000);
+  t.true(size < 150_000 && adversary.largest < size + 35_000);
 });
 
 test('a stored response fits in an entry when every billing cycle has an open period with holds', (t) => {

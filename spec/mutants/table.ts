@@ -9,6 +9,7 @@ import {
 import { ASSERTION_MUTANTS } from './of-assertions.ts';
 import { COUNTERS_MUTANTS } from './of-counters.ts';
 import { ENTRIES_MUTANTS, SCRIPTED_ENTRIES_MUTANTS } from './of-entries.ts';
+import { HISTORY_ENTRY_MUTANTS, SCRIPTED_HISTORY_ENTRY_MUTANTS } from './of-history-entries.ts';
 import { MEMBERS_MUTANTS } from './of-members.ts';
 import { OPERATIONS_MUTANTS } from './of-operations.ts';
 import { PARTIAL_MUTANTS, SCRIPTED_PARTIAL_MUTANTS } from './of-partial-failures.ts';
@@ -52,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SHORTCUT_MUTANTS,
   ...SCRIPTS_MUTANTS,
   ...POLICIES_MUTANTS,
+  ...HISTORY_ENTRY_MUTANTS,
   ...ACCOUNTS_MUTANTS,
   ...HISTORY_MUTANTS,
   ...CAPS_MUTANTS,
@@ -70,6 +72,7 @@ export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [
   ...SCRIPTED_SHORTCUT_MUTANTS,
   ...SCRIPTED_SCRIPTS_MUTANTS,
   ...SCRIPTED_POLICIES_MUTANTS,
+  ...SCRIPTED_HISTORY_ENTRY_MUTANTS,
   ...SCRIPTED_ACCOUNTS_MUTANTS,
   ...SCRIPTED_PARTIAL_MUTANTS,
 ];

@@ -11,7 +11,7 @@ test(`${SEEDS.length} seeds: every reader gets the usage history that belongs to
       for (const [kind, count] of Object.entries(HISTORY_ENTRIES.run(HISTORY_ENTRIES.draw(seed)).counts))
         happened.set(kind, (happened.get(kind) ?? 0) + count);
     } catch (cause) {
-      throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --history --seed ${seed}`, {
+      throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --usage --seed ${seed}`, {
         cause,
       });
     }

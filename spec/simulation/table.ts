@@ -32,11 +32,7 @@ const TABLE = {
     'the same with scripts, which must also be fair under contention',
   ],
   policies: ['counter/policies/run.ts', 'POLICIES', 'change plans, grant credits and bill closed periods'],
-  history: [
-    'counter/history/run.ts',
-    'HISTORY_ENTRIES',
-    'read old periods while nodes catch up and take over',
-  ],
+  usage: ['counter/history/run.ts', 'HISTORY_ENTRIES', 'read old periods while nodes catch up and take over'],
 } as const;
 
 export type SimulationName = keyof typeof TABLE;

@@ -69,7 +69,7 @@ export const MAX_CALENDAR_BYTES = 64;
  * limits, as spec/counter/state-size.test.ts checks. An assignment, periods with history and credits add to it, and so can a backup
  * that was edited to have longer amounts.
  */
-export const MAX_STATE_BYTES = 150_000;
+export const MAX_STATE_BYTES = 160_000;
 /** A row is kept for this long after it expires. */
 export const PURGE_DELAY_MS = 60_000;
 /** Rate limits in one operation, each with its own window. */

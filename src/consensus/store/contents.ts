@@ -444,8 +444,12 @@ export class Contents {
       to.natural(offset);
       to.natural(stateBytes);
     }
-    const { position, entries, highestStamp } = this.#totals;
-    return { position: position + 1, size, highest: highest && voteId(highest), entries, highestStamp };
+    return {
+      ...this.#totals,
+      position: this.#totals.position + 1,
+      size,
+      highest: highest && voteId(highest),
+    };
   }
 
   /** Where this generation's record of `counter` has the state that was just encoded, or -1. */

@@ -11,7 +11,7 @@ export const FAULT_PHASE_MS = 3_500;
 export const HOUR = HOURLY.length;
 
 /** Amounts have one bit for each write, and an operation allows about a hundred. */
-export const MAX_WRITES = 60;
+const MAX_WRITES = 60;
 
 type Action =
   | { readonly type: 'add' | 'sum' | 'erase' | 'read' | 'local read' | 'report' | 'export' | 'local export' }
@@ -62,6 +62,7 @@ export function drawHistoryPlan(seed: number): HistoryPlan {
       at,
       by: HOUR * (random.chance(0.04) ? HISTORY + 2 : random.pick([1, 1, 1, 2, 4])),
     });
+  if (random.chance(0.5)) steps.push(...lateTakeover(random, nodes, random.pick(counters)));
   const faultRates = random.chance(0.3)
     ? drawFaultRates(random)
     : { loss: 0, duplication: 0, delay: random.pick([2, 20]), flush: random.pick([1, 10]) };
@@ -104,4 +105,29 @@ function* drawFaults(random: SeededRandom, nodes: readonly NodeId[]): Generator<
       if (roll < 0.8) yield { kind: 'leader fails', at: soon, for: 400, with: random.pick(FAILURES) };
     }
   }
+}
+
+/** A node misses a version of the entry, and gets a write that needs it just when the leader is gone and its catch-up is slow. */
+function* lateTakeover(
+  random: SeededRandom,
+  nodes: readonly NodeId[],
+  counter: string,
+): Generator<HistoryStep> {
+  const [late, other] = [nodes.at(-1), nodes[0]] as [NodeId, NodeId];
+  const [start, back] = [random.between(500, 1_500), 2_200];
+  const request = { kind: 'request', counter } as const;
+  yield { kind: 'crash', at: start, for: back - start, nodes: [late] };
+  yield { kind: 'leap', at: back - 600, by: HOUR };
+  for (const before of [500, 250]) yield { ...request, at: back - before, node: other, type: 'add' };
+  yield { kind: 'leader fails', at: back - random.pick([1, 100]), for: 900, with: 'crash' };
+  yield {
+    kind: 'slow link',
+    at: back,
+    for: 800,
+    ways: nodes.slice(0, -1).map((node) => [node, late]),
+    takes: random.pick([10, 40]),
+  };
+  yield { kind: 'leap', at: back, by: HOUR };
+  for (const after of [20, 60, 150])
+    yield { ...request, at: back + after, node: late, type: random.pick(['add', 'sum']) };
 }

@@ -1,0 +1,70 @@
+/** Every route that shows old periods, at a node that has the history entry and at one that doesn't. */
+
+import test, { type ExecutionContext } from 'ava';
+import type { EntryRow } from '../../../src/consensus/register/recent-entries.ts';
+import { entryKey } from '../../../src/consensus/store/store.ts';
+import { parsePolicies } from '../../../src/counter/policy/file.ts';
+import { HISTORY_ID } from '../../../src/counter/state/history-entry.ts';
+import { recordOf } from '../../../src/service/backup/records.ts';
+import { TestCluster } from '../../consensus/engine/test-cluster.ts';
+import { withClosedDays } from '../../counter/old-customer.ts';
+import { ask, serve } from './harness.ts';
+
+const NOW = Date.UTC(2030, 0, 20, 12);
+const POLICIES = 'policies: { api: { prefix: "api:", expire: never, history: 31, limit: 100/day } }';
+const RECORD = recordOf('api:acme', withClosedDays(10, NOW), '');
+const KEY = entryKey({ counter: RECORD.name, id: HISTORY_ID });
+const READS = ['/counter/api:acme/usage', '/counter/api:acme/details', '/dashboard/customers/api:acme'];
+
+/** A customer with ten closed days and an open one, whose history entry is no longer recent. */
+async function start(t: ExecutionContext) {
+  const clock = { now: NOW };
+  const cluster = TestCluster.led(['a', 'b', 'c'], { clock });
+  const { port, service } = await serve(t, { cluster, node: 'a' });
+  service.policies = parsePolicies(POLICIES);
+  const send = (method: string, path: string, body = '') =>
+    ask(port, method, path, { body, headers: { Accept: 'application/json' } });
+  const importing = (record: object) => send('POST', '/import', JSON.stringify({ counters: [record] }));
+  t.like(await importing(RECORD), { status: 200 });
+  for (let write = 0; write < 2; write += 1) {
+    cluster.tick(30);
+    t.like(await send('POST', '/counter/api:acme', '1'), { status: 200 });
+  }
+  cluster.tick(30);
+  t.deepEqual(cluster.testNode('a').core.peek(RECORD.name)?.entries.runs, []);
+  return { service, send, importing, rows: cluster.testNode('a').disk.entries };
+}
+
+test('reads, reports, exports and imports see all periods, and the entry is not a key', async (t) => {
+  const { service, send, importing, rows } = await start(t);
+  for (const path of READS) {
+    const json = JSON.parse((await send('GET', path)).text);
+    t.is((json.customer ?? json).periods.length, 11, path);
+  }
+  t.regex((await send('GET', '/usage?prefix=api:&at=2030-01-12')).text, /"used":"3"/);
+  const [, record = '', , trailer = ''] = (await send('GET', '/export')).text.split('\n');
+  t.is(JSON.parse(record).limits.length, 11);
+  t.like(JSON.parse(trailer), { counters: 2, entries: 0 });
+  t.notRegex((await importing(JSON.parse(record))).text, /existing/, 'it is the same counter');
+  t.regex((await importing(RECORD)).text, /existing/);
+  t.deepEqual([rows.size, service.stats().keys.stored], [1, 0]);
+});
+
+test('a node without the entry shows no periods at all, but still admits writes and lists the customer', async (t) => {
+  const { send, importing, rows } = await start(t);
+  const row = rows.get(KEY) as EntryRow;
+  rows.delete(KEY);
+  for (const path of READS) {
+    const { status, text } = await send('GET', path);
+    t.is(status, 503, path);
+    t.regex(text, /still catching up on the counter's usage history/);
+  }
+  t.regex((await importing(RECORD)).text, /unavailable/);
+  for (const path of ['/usage?prefix=api:', '/export'])
+    await t.throwsAsync(send('GET', path), undefined, path);
+  t.regex((await send('GET', '/export?consistency=local')).text, /"incomplete":1/);
+  t.like(await send('POST', '/counter/api:acme', '1'), { status: 200 });
+  t.regex((await send('GET', '/dashboard/customers')).text, /api:acme/);
+  rows.set(KEY, row);
+  t.like(await send('GET', '/counter/api:acme/usage'), { status: 200 });
+});

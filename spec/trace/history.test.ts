@@ -1,0 +1,60 @@
+import test from 'ava';
+import { type Entry, NO_ENTRIES, withEntry } from '../../src/consensus/register/recent-entries.ts';
+import { OLDEST_VERSION } from '../../src/consensus/register/version.ts';
+import { HISTORY_ID } from '../../src/counter/state/history-entry.ts';
+import type { CounterState } from '../../src/counter/state/state.ts';
+import { zero } from '../../src/counter/state/state.ts';
+import { FakeRows, runOn } from '../counter/batches.ts';
+import { DAY, withClosedDays } from '../counter/old-customer.ts';
+import { check, describe } from './check.ts';
+import { checkHistoryEntry } from './rules/history.ts';
+import { recordHistorySeed, tracesOf } from './simulated.ts';
+import { RuleViolation } from './violation.ts';
+
+test('the trace checker allows every trace in which history entries are written, replaced and purged', (t) => {
+  for (let seed = 1; seed <= Number(process.env.N ?? 6); seed += 1) {
+    const { violation } = check(tracesOf(recordHistorySeed(seed)), { killed: true });
+    t.is(violation && describe(violation), null, `seed ${seed}`);
+  }
+});
+
+// No forged trace can break these rules. That takes a bug in the state machine, which the checker shares.
+function imported(now: number): [CounterState, Entry] {
+  const rows = new FakeRows();
+  const { state } = runOn(rows, zero, now, {
+    type: 'restore',
+    value: withClosedDays(9, now),
+    overwrite: true,
+  });
+  return [state, rows.rows.get(HISTORY_ID) as Entry];
+}
+
+const [[first], [second, entry]] = [imported(20_000 * DAY), imported(20_001 * DAY)];
+const expiresAt = entry.expiresAt - 1;
+const early = {
+  ...second,
+  sealed: second.sealed && { ...second.sealed, expiresAt },
+  entries: withEntry(NO_ENTRIES, { ...entry, expiresAt }, false),
+};
+
+const transitions: readonly (readonly [string, CounterState, CounterState, RegExp, version?: number])[] = [
+  ['writes a history entry in a cluster of 2.0', zero, first, /needs cluster version/, OLDEST_VERSION],
+  ['lowers the version', second, first, /version of a history entry rises/],
+  [
+    'keeps the reference to an entry that it replaces',
+    first,
+    { ...second, sealed: first.sealed },
+    /names the version/,
+  ],
+  ['lets the entry expire before its periods', zero, early, /outlasts its periods/],
+];
+
+for (const [title, before, after, guard, version] of transitions) {
+  test(`rejected: the state machine ${title}`, (t) => {
+    const stored = Object.assign(new FakeRows(), version && { version });
+    t.regex(
+      t.throws(() => checkHistoryEntry(before, after, [], { stored }), { instanceOf: RuleViolation }).guard,
+      guard,
+    );
+  });
+}
