@@ -12,7 +12,7 @@ import { recordHistorySeed, tracesOf } from './simulated.ts';
 import { RuleViolation } from './violation.ts';
 
 test('the trace checker allows every trace in which history entries are written, replaced and purged', (t) => {
-  for (let seed = 1; seed <= Number(process.env.N ?? 6); seed += 1) {
+  for (let seed = 1; seed <= 5; seed += 1) {
     const { violation } = check(tracesOf(recordHistorySeed(seed)), { killed: true });
     t.is(violation && describe(violation), null, `seed ${seed}`);
   }

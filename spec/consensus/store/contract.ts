@@ -1,8 +1,10 @@
 /** The behavior that every Store implementation must have. */
+
 import test, { type ExecutionContext } from 'ava';
 import { MAX_ENTRY_BYTES, MAX_NAME_BYTES } from '../../../src/base/limits.ts';
 import type { Membership } from '../../../src/consensus/cluster/membership.ts';
 import { entryKey, INITIAL_SHARED_STATE, type Store } from '../../../src/consensus/store/store.ts';
+import { HISTORY_ID } from '../../../src/counter/state/history-entry.ts';
 import { membershipOf } from '../cluster/membership.ts';
 import {
   allAbove,
@@ -224,6 +226,23 @@ export function storeContract(name: string, createStorage: () => Promise<Storage
     t.false(store.hasCounters());
     t.is(store.load('a'), null);
   });
+
+  contract(
+    'a row that is not a key is left out of the count, even after a restart',
+    async (t, store, storage) => {
+      const history = { ...row('a', 'k1', 1, T), id: HISTORY_ID };
+      await persistRows(store, [history]);
+      t.deepEqual([store.entryCount(), store.hasCounters()], [0, true]);
+      await persistRows(store, [row('a', 'k1', 2, T)]);
+      await persist(store, writeOf(counterWrite('a', chosen(1))));
+      await store.close();
+      const again = await storage.open();
+      t.is(again.entryCount(), 1);
+      await persistRows(again, [history], true);
+      t.is(again.entryCount(), 1);
+      await again.close();
+    },
+  );
 
   contract(
     'entries are stored, replaced and deleted apart from their counters',

@@ -10,7 +10,7 @@ import { HISTORY, HOURLY } from '../policies/policy.ts';
 export const FAULT_PHASE_MS = 3_500;
 export const HOUR = HOURLY.length;
 
-/** Amounts have one bit for each write, and an operation allows about a hundred. */
+/** Amounts have one bit for each write, and an operation allows about a hundred, of which `lateTakeover` needs 26. */
 const MAX_WRITES = 60;
 
 type Action =
@@ -55,14 +55,16 @@ export function drawHistoryPlan(seed: number): HistoryPlan {
   const random = rng(seed, 'history');
   const nodes = named(random.pick([3, 3, 3, 5]), 'node');
   const counters = named(random.pick([1, 1, 2]), 'customer');
-  const steps = [...drawRequests(random, nodes, counters), ...drawFaults(random, nodes)];
+  const faults = random.chance(0.3)
+    ? lateTakeover(random, nodes, random.pick(counters))
+    : drawFaults(random, nodes);
+  const steps = [...drawRequests(random, nodes, counters), ...faults];
   for (let at = 400; at < FAULT_PHASE_MS; at += random.between(50, 600))
     steps.push({
       kind: 'leap',
       at,
       by: HOUR * (random.chance(0.04) ? HISTORY + 2 : random.pick([1, 1, 1, 2, 4])),
     });
-  if (random.chance(0.5)) steps.push(...lateTakeover(random, nodes, random.pick(counters)));
   const faultRates = random.chance(0.3)
     ? drawFaultRates(random)
     : { loss: 0, duplication: 0, delay: random.pick([2, 20]), flush: random.pick([1, 10]) };
@@ -107,27 +109,32 @@ function* drawFaults(random: SeededRandom, nodes: readonly NodeId[]): Generator<
   }
 }
 
-/** A node misses a version of the entry, and gets a write that needs it just when the leader is gone and its catch-up is slow. */
+/** A node misses a version of the entry, and returns without a link to the leader. It proposes writes while it is still catching up. */
 function* lateTakeover(
   random: SeededRandom,
   nodes: readonly NodeId[],
   counter: string,
 ): Generator<HistoryStep> {
-  const [late, other] = [nodes.at(-1), nodes[0]] as [NodeId, NodeId];
-  const [start, back] = [random.between(500, 1_500), 2_200];
+  const [late, leader] = [nodes.at(-1), nodes[0]] as [NodeId, NodeId];
+  const [start, back] = [random.between(700, 1_500), 2_200];
   const request = { kind: 'request', counter } as const;
+  yield { kind: 'move leader', at: 500, node: leader, to: leader };
   yield { kind: 'crash', at: start, for: back - start, nodes: [late] };
   yield { kind: 'leap', at: back - 600, by: HOUR };
-  for (const before of [500, 250]) yield { ...request, at: back - before, node: other, type: 'add' };
-  yield { kind: 'leader fails', at: back - random.pick([1, 100]), for: 900, with: 'crash' };
+  for (const before of [500, 250]) yield { ...request, at: back - before, node: leader, type: 'add' };
   yield {
-    kind: 'slow link',
-    at: back,
-    for: 800,
-    ways: nodes.slice(0, -1).map((node) => [node, late]),
-    takes: random.pick([10, 40]),
+    kind: 'cut',
+    at: back - 1,
+    for: 900,
+    ways: [
+      [leader, late],
+      [late, leader],
+    ],
   };
-  yield { kind: 'leap', at: back, by: HOUR };
-  for (const after of [20, 60, 150])
-    yield { ...request, at: back + after, node: late, type: random.pick(['add', 'sum']) };
+  const ways = nodes.slice(1, -1).map((node) => [node, late] as const);
+  yield { kind: 'slow link', at: back, for: 900, ways, takes: random.pick([10, 30]) };
+  for (let after = 0; after < 600; after += 25) {
+    if (after % 100 === 0) yield { kind: 'leap', at: back + after, by: HOUR };
+    yield { ...request, at: back + after + 1, node: late, type: random.pick(['add', 'add', 'sum']) };
+  }
 }
