@@ -172,8 +172,8 @@ for (const [what, bytes, message] of [
   ],
   [
     'a head beyond 512 records and all flags',
-    fields(8 * 513 * ONE, 4),
-    /^state head: expected an integer below 65664/,
+    fields(12 * 513 * ONE, 4),
+    /^state head: expected an integer below 98496/,
   ],
   ['a zero-length total', fields(0, 1), /^state total: expected a minimal integer encoding/],
   ['a total that is longer than the input', fields(0, 2_000_001, 0), /^state total: expected more bytes/],
