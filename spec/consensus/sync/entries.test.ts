@@ -368,7 +368,7 @@ test('keys that find no space wait for an eviction, and all count in order', (t)
 test('while nothing can be evicted, keys that find no space time out, and other operations proceed', (t) => {
   const cluster = TestCluster.led();
   lose(cluster, 'advance', 'catchUpPage');
-  const replies = send(cluster, 'a', ...names(300));
+  const replies = send(cluster, 'a', ...names(1_000));
   const counted = recentCount(cluster);
   t.deepEqual(send(cluster, 'a', null), [counted + 1]);
   cluster.tick(100);

@@ -17,7 +17,7 @@ import { lacksKey, unavailable } from './reasons.ts';
 import type { NodeService } from './service.ts';
 import { Turnstile } from './turnstile.ts';
 
-/** The all-or-nothing requests that a node runs at once for one counter. They fill about two batches, which take fewer with a limit or a policy. */
+/** The all-or-nothing requests that a node runs at once for one counter. They fill about one batch, which takes fewer with a limit or a policy. */
 export const MAX_COORDINATED = { plain: 128, limited: 64 };
 
 /** What the coordinator's node knows without asking its peers. */
