@@ -4,6 +4,7 @@ import { ticks } from '../../../src/base/limits.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
 import { ERASE } from '../../../src/counter/ops/erase.ts';
+import { HISTORY_ID } from '../../../src/counter/state/history-entry.ts';
 import { valueAt } from '../../../src/counter/value.ts';
 import { allOrNothing } from '../../../src/service/api/all-or-nothing.ts';
 import type { Execute, Request } from '../../../src/service/api/execute.ts';
@@ -18,6 +19,7 @@ import {
   restoredValue,
 } from '../../../src/service/backup/records.ts';
 import { SETTLE_TICKS, TestCluster } from '../../consensus/engine/test-cluster.ts';
+import { withClosedDays } from '../../counter/old-customer.ts';
 import { seeds } from '../../extent.ts';
 import { SeededRandom } from '../../history/random.ts';
 import { ApiCluster, all, COMMIT, faulty, keyed, onHold, part, place, VOID } from '../api/cluster.ts';
@@ -42,7 +44,7 @@ function asOf(now: number, records: readonly BackupRecord[]): BackupRecord[] {
 class Run {
   readonly api = new ApiCluster(TestCluster.led(['a', 'b', 'c'], { absentVoterTimeout: 1_000 }));
   readonly archive = new MemoryArchive();
-  readonly seen = { unfinished: 0, removals: 0 };
+  readonly seen = { unfinished: 0, removals: 0, histories: 0 };
   readonly #random: SeededRandom;
   readonly #writer = new ChainWriter(this.archive, STORE);
   /** The first has the rows for the next file. */
@@ -54,6 +56,7 @@ class Run {
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed);
+    this.api.cluster.setTime(Date.UTC(2030, 0, 20, 12));
     const { store } = this.node;
     const write = store.write.bind(store);
     store.write = (rows, done) =>
@@ -101,10 +104,11 @@ class Run {
     this.#files += 1;
     const backup = backupOf(snapshot, { ...options, selection });
     const records = [...backup.records];
+    this.seen.histories += [...snapshot.entries()].filter(({ id }) => id === HISTORY_ID).length;
     this.seen.unfinished += snapshot.unfinished.length;
     this.seen.removals += records.filter((one) => one !== null && 'removed' in one).length;
     await this.#writer.add(this.#files, { ...backup, records: replay(records) });
-    return [...backupOf(snapshot, options).records].filter((one) => one !== null) as BackupRecord[];
+    return [...backupOf(snapshot, options).records].filter((one) => one !== null);
   }
 
   /** Lets TTLs and keys expire, and gives the nodes time to purge them. */
@@ -122,6 +126,7 @@ class Run {
     const plain = (operation: Parameters<typeof keyed>[1]) =>
       ({ type: 'operations', counter: name, operations: [operation] }) as Request;
     const expiring = { ...int64Add(1n), expiry: { type: 'in', time: MINUTE, keepsFirst: false } } as const;
+    const oldCustomer = withClosedDays(3 + random.below(5), this.node.time);
     const hold = `${random.below(4)}`;
     const charge = { ...all('', part(name, 2n), part(other, 3n)), key };
     const lost = random.pick([`hold ${other}`, `commit-hold ${other}`, `commit-hold ${name}`]);
@@ -131,6 +136,7 @@ class Run {
       () => this.api.run(plain(expiring)),
       () => this.api.run(plain(random.pick([DELETE, ERASE]))),
       () => this.api.run(onHold(name, hold, random.pick([place(5n), COMMIT, VOID]))),
+      () => this.api.run(plain({ type: 'restore', value: oldCustomer, overwrite: true })),
       () => this.api.run(charge),
       () => this.api.run(charge, faulty(this.api, { [lost]: 'request lost' })),
       () => allOrNothing(this.#slowly, charge, () => {}),

@@ -1,6 +1,7 @@
 import { MEMORY } from '../../base/runtime/memory.ts';
 import { EncodedKey, Memtable } from '../../consensus/store/memtable.ts';
 import type { StoreWrite } from '../../consensus/store/store.ts';
+import { HISTORY_ID } from '../../counter/state/history-entry.ts';
 import type { RowNames } from '../api/execute.ts';
 
 /** A key starts with one of these, so that the counters sort before the entries, as they do in a backup. */
@@ -36,8 +37,9 @@ export class ChangedRows implements RowNames {
     this.#add(COUNTER + name);
   }
 
+  /** A history entry has no record of its own, because its periods are in that of its counter. */
   addEntry(key: string): void {
-    this.#add(ENTRY + key);
+    this.#add(key.endsWith(HISTORY_ID) ? COUNTER + key.slice(0, -HISTORY_ID.length) : ENTRY + key);
   }
 
   counters(): Iterable<string> {

@@ -48,6 +48,12 @@ interface Removal {
 
 type Records = Backup<BackupRecord | Removal>['records'];
 
+/** Only an export with a `selection` can have removals. */
+export function backupOf(
+  snapshot: Snapshot,
+  options: ExportOptions & { selection?: never },
+): Backup<BackupRecord>;
+export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord | Removal>;
 export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord | Removal> {
   return {
     cluster: options.cluster ?? [],
