@@ -1,4 +1,5 @@
 /** An archive in Amazon S3 or a compatible store. The AWS SDK finds the credentials, the region and the endpoint in its usual places. */
+import { homedir } from 'node:os';
 import type { Readable } from 'node:stream';
 import {
   DeleteObjectCommand,
@@ -31,9 +32,10 @@ export class BucketArchive implements Archive {
     this.#bucket = bucket;
     this.#prefix = prefix;
     const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3 } = process.env;
+    ensureHome();
     let region: Promise<string> | undefined;
     this.#client = new S3Client({
-      region: () => (region ??= new S3Client().config.region().catch(() => DEFAULT_REGION)),
+      region: () => (region ??= configuredRegion().catch(() => DEFAULT_REGION)),
       followRegionRedirects: true,
       // Other stores rarely have a DNS name for each bucket.
       forcePathStyle: Boolean(AWS_ENDPOINT_URL_S3 || AWS_ENDPOINT_URL),
@@ -114,6 +116,20 @@ export class BucketArchive implements Archive {
       (secret): secret is string => secret !== undefined && secret.length >= MIN_SECRET_LENGTH,
     );
   }
+}
+
+/** The SDK looks for ~/.aws on every request, and fails if the user has neither HOME nor an entry in /etc/passwd. */
+function ensureHome(): void {
+  try {
+    homedir();
+  } catch {
+    process.env.HOME = '/';
+  }
+}
+
+function configuredRegion(): Promise<string> {
+  // The default handler starts loading its settings at once. If one is invalid, that is an unhandled rejection, which stops a node.
+  return new S3Client({ requestHandler: TIMEOUTS_MS }).config.region();
 }
 
 /** The HTTP status of the response that caused `error`, if there was one. */

@@ -1,0 +1,36 @@
+/** The AWS SDK reads its settings in the background, where an unhandled rejection would stop a node. AVA fails on one too. */
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
+import { mock } from 'node:test';
+import test from 'ava';
+import { openArchive } from '../../../src/service/backup/archive/open.ts';
+import { freePorts } from '../../cluster/processes.ts';
+
+const [closedPort] = await freePorts(1);
+Object.assign(process.env, {
+  AWS_ENDPOINT_URL: `http://127.0.0.1:${closedPort}`,
+  AWS_ACCESS_KEY_ID: 'example-access-key',
+  AWS_SECRET_ACCESS_KEY: 'example-secret-key',
+  AWS_EC2_METADATA_DISABLED: 'true',
+  AWS_MAX_ATTEMPTS: '1',
+});
+
+async function prepare(): Promise<void> {
+  const archive = await openArchive('s3://backups');
+  await archive.prepare().finally(() => archive.close());
+}
+
+test.serial('a user without a home directory can connect to a bucket', async (t) => {
+  delete process.env.HOME;
+  // This is what happens if the user has no entry in /etc/passwd either.
+  mock.method(os, 'homedir', () => {
+    throw new Error('uv_os_homedir returned ENOENT');
+  });
+  syncBuiltinESMExports();
+  await t.throwsAsync(prepare, { message: /ECONNREFUSED/ });
+});
+
+test.serial('an invalid setting of the SDK fails only the request', async (t) => {
+  process.env.AWS_DEFAULTS_MODE = 'nonsense';
+  await t.throwsAsync(prepare, { message: /defaultsMode/ });
+});
