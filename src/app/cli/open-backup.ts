@@ -3,9 +3,12 @@ import { randomUUID } from 'node:crypto';
 import { type FileHandle, open, stat, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
 import { ago } from '../../../dashboard/format.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { quote } from '../../base/observe/quote.ts';
+import { unlessGiven } from '../../base/runtime/node-command.ts';
+import { governYoungGeneration } from '../../base/runtime/young-generation.ts';
 import { lastOf } from '../../service/backup/archive/archive.ts';
 import { mergedChain } from '../../service/backup/archive/chain.ts';
 import { openArchive } from '../../service/backup/archive/open.ts';
@@ -40,6 +43,7 @@ type OnRecord = (record: BackupRecord) => void;
 type Chunks = AsyncIterable<Buffer>;
 
 const CHUNK_BYTES = 65_536;
+const YOUNG_GENERATION_BYTES = 16_777_216;
 
 /**
  * Reads the whole backup once, and keeps it open in `files`. `-` is stdin. Rejects if the backup is damaged, or if the
@@ -165,6 +169,7 @@ async function openMoment(
   selection: Moment,
 ): Promise<Opened> {
   const at = parseMoment(selection);
+  limitGarbage();
   const archive = files.adopt(await openArchive(location), (one) => one.close());
   const cluster = await chooseCluster(archive, selection.cluster, at);
   const chain = await cluster.momentAt(at);
@@ -184,6 +189,15 @@ async function openMoment(
         : `The last usable time is ${formatTime(usable)}. To use it, add: --at ${formatTime(usable)}`;
     throw new Error(`the backup of ${moment} is not usable, because ${damage}.\n${advice}`);
   }
+}
+
+/**
+ * A merge reads hundreds of files in turn, so their buffers live long enough to reach the old generation, which V8 lets grow
+ * fourfold between collections. By default, the garbage then takes several times as much memory as the merge itself.
+ */
+function limitGarbage(): void {
+  for (const flag of unlessGiven(['--heap-growing-percent=30'])) setFlagsFromString(flag);
+  governYoungGeneration(YOUNG_GENERATION_BYTES);
 }
 
 /** A pipe cannot be read again, so it is copied to a temporary file on the way. */
