@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
 import { integer, named, number } from '../spec/command-line.ts';
+import { BACKUP_PARTS } from './benches/backup.ts';
 import type { Bench, Settings } from './benches/bench.ts';
 import { benchesOf, NAMES, SCENARIOS } from './benches/index.ts';
 import { TABLE } from './table/rows.ts';
@@ -65,13 +66,14 @@ function help(): string {
 
 function command(): Command {
   const rows = (text: string) => text.split(',').map(validRow);
+  const parts = (text: string) => text.split(',').flatMap((part) => named(BACKUP_PARTS)(part));
   const results = new Option('--results <directory>', 'where to write the results');
   // biome-ignore format: one line per option
   return new Command('bench')
     .description('Benchmark a cluster of real processes against baselines measured in the same run.')
     .argument('[name...]', `groups, rows or scenarios (default: ${DEFAULT_NAMES.join(' ')})`, named(NAMES))
     .option('--against <commit>', 'commit, or directory of a checkout, to compare rows, failover or tail with')
-    .option('--pairs <count>', 'pairs of fresh clusters on which --against compares a row', integer(1, 100), 6)
+    .option('--pairs <count>', 'pairs of fresh clusters on which --against compares a row, or backup its latency', integer(1, 100), 6)
     .option('--seconds <count>', 'duration of each measurement (default: depends on the benchmark)', number(0.1, 1_000_000))
     .option('--hours <count>', 'the same in hours, for soak', number(0.001, 10_000))
     .option('--burn-in <seconds>', 'load on each new cluster before it is measured (default: 15; tail: 30; overload: 60; flood: 90)', number(0, 3_600))
@@ -79,12 +81,14 @@ function command(): Command {
     .option('--seed <number>', 'seed for choosing counters', integer(0, 1_000_000), 1)
     .option('--nodes <count>', 'cluster size', integer(1, 128), 3)
     .option('--limit <count>', 'number of stored counters or keys (default: 1000000; tail: 3000000)', integer(10, 100_000_000))
-    .option('--rate <count>', 'operations per second for soak and usage (default: 500), tail (3000) and recipes (20)', integer(1, 100_000))
+    .option('--rate <count>', 'operations per second for soak and usage (default: 500), tail and backup (3000) and recipes (20)', integer(1, 100_000))
     .option('--brief', 'run only the main part of a scenario', false)
     .option('--rows <list>', 'rows of tail, each as NAME[@RATE][:SECONDS]. The rate max is full speed', rows, ALL_ROWS)
     .option('--cpus <cores>', 'CPU limit of each node in tail, overload, flood and reconnects', number(0.01, 1_024))
     .option('--memory <MiB>', 'memory limit of each node in those', integer(16, 1_048_576))
     .option('--every-second', 'print the latency of each second of tail', false)
+    .option('--parts <list>', 'parts of backup', parts, BACKUP_PARTS)
+    .option('--interval <seconds>', 'time between two files in backup (default: 60; its outage: 2)', number(0.1, 300))
     .option('--keyed', 'send a new idempotency key with each increment of churn and failover', false)
     .option('--outage', 'keep one node down until the load of churn ends', false)
     .option('--sources', 'run the sources instead of the built package, to skip the build', false)

@@ -27,7 +27,7 @@ export interface Settings extends Limits {
   readonly rate: number;
   /** The commit or checkout to compare with. */
   readonly against?: string;
-  /** The number of times that a row is compared with `against`, each on fresh clusters. */
+  /** The number of times that a row is compared with `against`, or `backup` with no backups, each on fresh clusters. */
   readonly pairs: number;
   /** Whether `churn` and `failover` send idempotency keys. */
   readonly keyed: boolean;
@@ -37,6 +37,10 @@ export interface Settings extends Limits {
   readonly rows: readonly string[];
   /** Whether `tail` prints the latency of each second. */
   readonly everySecond: boolean;
+  /** The parts of `backup` to run. */
+  readonly parts: readonly ('latency' | 'size' | 'restore' | 'outage')[];
+  /** The seconds between two files in `backup`, instead of each part's default. */
+  readonly interval?: number;
 }
 
 export interface Bench {

@@ -1,5 +1,6 @@
 import { TABLE } from '../table/rows.ts';
 import { benchOf } from '../table/runner.ts';
+import { backup } from './backup.ts';
 import type { Bench } from './bench.ts';
 import { capacity } from './capacity.ts';
 import { churn } from './churn.ts';
@@ -24,6 +25,7 @@ export const SCENARIOS = [
   join,
   repair,
   usage,
+  backup,
   churn,
   soak,
 ];

@@ -69,6 +69,28 @@ measuring('with --against, the baseline of a row is the same row on the other co
   t.regex(said, /target at least 0\.97: [\d.]+ (not )?met .*: throughput, under a policy: this code vs\. /);
 });
 
+measuring(
+  'backup compares the latency, finds an incremental file, and restores a generated chain',
+  async (t) => {
+    const small = ['--pairs', '1', '--interval', '1', '--rate', '200', '--limit', '1000'];
+    const { lines, said } = await results(
+      t,
+      'backup',
+      '--parts',
+      'latency,size,restore',
+      ...small,
+      ...BRIEFLY,
+    );
+    t.is(lines.filter((line) => line.type === 'measurement').length, 4);
+    t.is(lines.filter((line) => line.type === 'sums').length, 2);
+    t.regex(
+      said,
+      /target at most 1\.5: [\d.]+ (not )?met .*: p99 of keyed writes, with backups vs\. without/,
+    );
+    t.regex(said, /target at most 300: [\d.]+ (not )?met.*: restoring 1,000 keys from 360 files/);
+  },
+);
+
 test.serial('invalid arguments exit with code 2 and an error message', async (t) => {
   for (const args of [
     ['nonsense'],
@@ -77,6 +99,7 @@ test.serial('invalid arguments exit with code 2 and an error message', async (t)
     ['--nonsense'],
     ['churn', '--nodes', '5'],
     ['tail', '--rows', 'new,old'],
+    ['backup', '--parts', 'size,weight'],
   ]) {
     const { ended, said } = start(t, args);
     t.is(await ended, 2, args.join(' '));
