@@ -98,11 +98,8 @@ execFileSync('promtool', ['check', 'config', 'prometheus.yaml'], { cwd: files, s
 execFileSync('promtool', ['test', 'rules', 'alerts.test.yaml'], { cwd: files, stdio: 'inherit' });
 
 process.env.TMPDIR = directory;
-const [first, second, third] = (await ProcessCluster.start(3)).nodes as [
-  NodeProcess,
-  NodeProcess,
-  NodeProcess,
-];
+const [first, second, third] = (await ProcessCluster.start(3, ['--backup', join(directory, 'backups')]))
+  .nodes as [NodeProcess, NodeProcess, NodeProcess];
 const [other] = (await ProcessCluster.start(1)).nodes as [NodeProcess];
 const example = readFileSync(join(files, 'prometheus.yaml'), 'utf8')
   .replace('alerts.yaml]', `${join(files, 'alerts.yaml')}]`)

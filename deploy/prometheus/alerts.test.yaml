@@ -425,3 +425,36 @@ tests:
         expr: count by (instance) (ALERTS{alertname=~"QuorateDamagedData|QuorateNodeNotDrained", alertstate="firing"})
         exp_samples:
           - { labels: '{instance="a"}', value: 2 }
+
+  - name: One cluster's bucket is unreachable for 15 minutes, while another cluster keeps backing up
+    interval: 1m
+    input_series:
+      - { series: 'quorate_backup_age_seconds{cluster="x", instance="a"}', values: "0+60x15 30x5" }
+      - { series: 'quorate_backup_age_seconds{cluster="x", instance="b"}', values: "40+60x15 10x5" }
+      - { series: 'quorate_backup_age_seconds{cluster="y", instance="c"}', values: "30x21" }
+    alert_rule_test:
+      - { eval_time: 11m, alertname: QuorateBackupsStale, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: QuorateBackupsStale
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: x }
+            exp_annotations:
+              summary: No node has stored a backup for 12m 0s
+              description: Losing all nodes would lose every write since then. See "Stale backups" in docs/operations.md.
+      - { eval_time: 15m, alertname: QuorateNodeBackupStale, exp_alerts: [] }
+      - { eval_time: 16m, alertname: QuorateBackupsStale, exp_alerts: [] }
+
+  - name: One node's backups fail for over an hour, while another's work and a third has none
+    interval: 1m
+    input_series:
+      - { series: 'quorate_backup_age_seconds{instance="a"}', values: "0+60x62" }
+      - { series: 'quorate_backup_age_seconds{instance="b"}', values: "30x62" }
+      - { series: 'quorate_ready{instance="c"}', values: "1x62" }
+    promql_expr_test:
+      - eval_time: 61m
+        expr: ALERTS{alertname=~".*Backup.*", alertstate="firing"}
+        exp_samples: []
+      - eval_time: 62m
+        expr: count by (alertname, instance) (ALERTS{alertname=~".*Backup.*", alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QuorateNodeBackupStale", instance="a"}', value: 1 }

@@ -273,6 +273,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its memory limit"
           description: Little is left to cache its data, and the kernel may kill it. See "Memory" in docs/operations.md.
+      # One working node is enough to back up the cluster. Nodes without --backup don't have this metric.
+      - alert: QuorateBackupsStale
+        expr: min by (job, namespace, cluster) (quorate_backup_age_seconds) > 600
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "No node has stored a backup for {{ $value | humanizeDuration }}"
+          description: Losing all nodes would lose every write since then. See "Stale backups" in docs/operations.md.
+      # A node stores nothing else while it writes a full file, which takes minutes for a large store.
+      - alert: QuorateNodeBackupStale
+        expr: quorate_backup_age_seconds > 3600
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has stored no backup for {{ $value | humanizeDuration }}"
+          description: The cluster's backups depend on the other nodes. See "Stale backups" in docs/operations.md.
       # Lower both thresholds if your certificates are routinely renewed with less time left.
       - alert: QuorateCertificateExpiring
         expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 21 * 86400
