@@ -13,10 +13,10 @@
 #     apt install --no-install-recommends systemd-sysv dbus curl iproute2 \
 #       podman buildah crun netavark aardvark-dns iptables busybox-static docker-compose
 #
-# The second needs busybox-static, and grpcurl and docker-compose 2 or later in PATH (both are on conda-forge). The third
-# needs grpcurl, etcd, kube-apiserver, kube-controller-manager, kube-scheduler and kubectl (conda-forge: etcd,
-# kubernetes-server, kubernetes-client). The fourth needs prometheus and promtool. The fifth needs the first line of packages
-# above, and Debian's prometheus.
+# The second needs busybox-static, and grpcurl, weed and docker-compose 2 or later in PATH (conda-forge: grpcurl, seaweedfs,
+# docker-compose). The third needs grpcurl, weed, etcd, kube-apiserver, kube-controller-manager, kube-scheduler and kubectl
+# (conda-forge: etcd, kubernetes-server, kubernetes-client). The fourth needs prometheus and promtool. The fifth needs weed,
+# the first line of packages above, and Debian's prometheus.
 #
 # The release workflow runs `deploy/check.sh container docker`, which is the first form's test of the image `quorate`. It uses
 # this machine's Docker and port 7777 instead of namespaces.
@@ -116,11 +116,16 @@ unit() {
   systemctl kill --signal=KILL quorate
   eventually value
   expect 5 "$(value)"
-  quorate export --output /root/counters.ndjson
+  # Back up to a directory, with the commands at the top of the unit.
+  echo QUORATE_BACKUP=/mnt/backups/quorate > /etc/default/quorate
+  eval "$(sed -n '/^#     groupadd/,/^#$/s/^#//p' deploy/quorate.service)"
+  eventually quorate backups /mnt/backups/quorate
+  # The service's user ID can change, so any member of the group must be able to read the files.
+  setpriv --reuid 12345 --regid 12345 --groups quorate-backup quorate backups /mnt/backups/quorate --verify
   systemctl stop quorate
   mv /var/lib/quorate/1 /var/lib/quorate/1.old
   systemctl start quorate
-  quorate restore /root/counters.ndjson --members 127.0.0.1
+  quorate restore /mnt/backups/quorate --members 127.0.0.1
   expect 5 "$(value)"
   systemctl stop quorate
   expect success "$(systemctl show --property Result --value quorate)"
@@ -172,7 +177,7 @@ services() {
 }
 
 production() {
-  need prometheus promtool
+  need prometheus promtool weed
   outside checklist
 }
 
@@ -213,14 +218,19 @@ checklist() {
   ip link add lan up type bridge
   ip address add 10.0.0.100/24 dev lan
   for number in 1 2 3; do machine $number; done
-  export HOME=/root
+  export HOME=/root AWS_ENDPOINT_URL=http://10.0.0.100:8333
+  # The checklist's bucket and key.
+  AWS_ACCESS_KEY_ID=my-key-id AWS_SECRET_ACCESS_KEY=my-secret-key weed mini -ip 10.0.0.100 -dir "$(mktemp -d)" &>/weed.log &
+  timeout 60 sh -c "until curl -so /dev/null $AWS_ENDPOINT_URL; do sleep 1; done"
+  weed shell -master 10.0.0.100:9333 <<< 's3.bucket.create -name my-bucket'
   # Every command but the build, which has already run.
   eval "$(sed -n '/^```sh$/,/^```$/p' docs/production.md | grep -v -e '^```' -e '^npm ci')"
 
-  grep -q '^Read 1 counter: 1 created' /check.log
+  grep -q '^All files are intact' /check.log
+  grep -q '^The cluster is restored' /check.log
   expect 2 "$(quorate get api:test)"
   expect 401 "$(curl -s -o /dev/null -w '%{http_code}' --cacert certs/ca.pem -d 1 https://10.0.0.2:7777/counter/api:test)"
-  grep -q '"name":"api:test","value":"2"' /var/lib/quorate-backup/*.ndjson
+  expect 600 "$(ssh root@10.0.0.1 stat --format %a /etc/default/quorate)"
   timeout 60 sh -c "until promtool query instant http://localhost:9090 'sum(up)' | grep '=> 3 '; do sleep 2; done"
   [[ $(curl -fsS http://localhost:9090/api/v1/rules) == *QuorateNodeDown* ]]
   echo passed
@@ -237,12 +247,12 @@ isolated() {
 }
 
 compose() {
-  need docker-compose busybox grpcurl
+  need docker-compose busybox grpcurl weed
   isolated compose
 }
 
 kubernetes() {
-  need etcd kube-apiserver kube-controller-manager kube-scheduler kubectl grpcurl
+  need etcd kube-apiserver kube-controller-manager kube-scheduler kubectl grpcurl weed
   isolated scheduler
   isolated kubernetes
 }

@@ -28,10 +28,11 @@ services:
   quorate-3:
     <<: *tls
     secrets: [ca, { source: cert-3, target: cert }, { source: key-3, target: key }]
-  configure:
+  configure: &client
     environment:
       QUORATE_TLS_CA: /run/secrets/ca
     secrets: [ca]
+  restore: *client
 
 secrets:
   ca: { file: certs/ca.pem }

@@ -6,6 +6,8 @@
 #
 # The nodes serve HTTP on ports 7777 to 7779, Redis on 6379 to 6381, and Envoy's rate limit service on 8081 to 8083.
 # They reload policies/policies.yaml when it changes. compose-tls.yaml adds TLS.
+#
+# Backups are off unless QUORATE_BACKUP is set, in your shell or in the file .env next to this one. See docs/backup.md.
 
 # Mount the whole directory. A mount of the file would keep the old contents after an editor has replaced it.
 x-policies: &policies ./policies:/etc/quorate/policies:ro,z
@@ -22,6 +24,15 @@ x-node: &node
     QUORATE_REDIS: "[::]:6379"
     QUORATE_GRPC: "[::]:8081"
     QUORATE_POLICIES: /etc/quorate/policies/policies.yaml
+    # A variable without a value is passed on if it is set. To back up to a directory, also mount that in every service.
+    QUORATE_BACKUP:
+    QUORATE_BACKUP_INTERVAL:
+    QUORATE_BACKUP_RETENTION:
+    AWS_ACCESS_KEY_ID:
+    AWS_SECRET_ACCESS_KEY:
+    AWS_SESSION_TOKEN:
+    AWS_REGION:
+    AWS_ENDPOINT_URL:
   healthcheck:
     test: wget -q -O /dev/null http://127.0.0.1:7777/readyz
     interval: 5s
@@ -42,7 +53,6 @@ services:
     volumes: ["data-3:/data", *policies]
 
   # Sends a new cluster its initial membership and exits. It never overrides a change made with `quorate members`.
-  # With QUORATE_AWAIT_RESTORE=true in the environment of `docker compose up`, it leaves that to `quorate restore`.
   configure:
     <<: *node
     depends_on: [quorate-1, quorate-2, quorate-3]
@@ -51,7 +61,6 @@ services:
     entrypoint: ["sh", "-ec"]
     command:
       - |
-        if [ "${QUORATE_AWAIT_RESTORE:-}" = true ]; then exit 0; fi
         # An empty node may just have lost its volume, so bootstrap only if no node has a membership yet.
         nodes='quorate-1 quorate-2 quorate-3'
         for node in $$nodes; do
@@ -59,6 +68,19 @@ services:
           if echo "$$config" | grep -q '"epoch":[1-9]'; then exit 0; fi
         done
         quorate members add $$nodes --node quorate-1
+
+  # After `down --volumes`, run this instead of `up`. It starts the nodes without `configure`, and creates their cluster
+  # from a backup. Options of `quorate restore`, such as --at, go at the end:
+  #
+  #     docker compose --project-name quorate --file deploy/compose.yaml run --rm restore s3://my-bucket/quorate
+  restore:
+    <<: *node
+    profiles: [restore]
+    depends_on: [quorate-1, quorate-2, quorate-3]
+    restart: "no"
+    healthcheck:
+      disable: true
+    entrypoint: ["quorate", "restore", "--members", "quorate-1,quorate-2,quorate-3"]
 
 volumes:
   data-1:

@@ -5,6 +5,11 @@
 # Clients connect to the Service `quorate`: HTTP on port 7777, Redis on 6379, and Envoy's rate limit service on 8081.
 # kustomization.yaml adds TLS. After changing the pod template, apply this file again and run
 # deploy/kubernetes-rollout.sh. The Kubernetes section of docs/setup.md covers upgrades and scaling.
+#
+# Backups are off until the pods start with this Secret. kubernetes-restore.yaml restores them. See docs/backup.md.
+#
+#     kubectl create secret generic quorate-backup --from-literal QUORATE_BACKUP=s3://my-bucket/quorate \
+#       --from-literal AWS_ACCESS_KEY_ID="$AWS_ACCESS_KEY_ID" --from-literal AWS_SECRET_ACCESS_KEY="$AWS_SECRET_ACCESS_KEY"
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -120,6 +125,11 @@ spec:
       containers:
         - name: quorate
           image: quorate:2.0.0
+          # QUORATE_BACKUP, and the bucket's credentials. It can also set AWS_REGION, AWS_ENDPOINT_URL and QUORATE_BACKUP_RETENTION.
+          envFrom:
+            - secretRef:
+                name: quorate-backup
+                optional: true
           env:
             - name: POD_NAME
               valueFrom:
@@ -226,7 +236,7 @@ spec:
               name: quorate-bootstrap
               key: token
               optional: true
-        # If this is "true", the nodes stay empty until `quorate restore` creates the cluster. See docs/backup.md#restore.
+        # If this is "true", the nodes stay empty until kubernetes-restore.yaml creates the cluster.
         - name: QUORATE_AWAIT_RESTORE
           valueFrom:
             configMapKeyRef:

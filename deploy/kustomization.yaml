@@ -13,7 +13,6 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
   - kubernetes.yaml
-  # - kubernetes-backup.yaml
 patches:
   - patch: |
       apiVersion: apps/v1
@@ -39,7 +38,7 @@ patches:
             volumes:
               - name: tls
                 secret: { secretName: quorate-tls, defaultMode: 0440 }
-  # The other pods are clients. They get only the CA, because the key would let them act as a node.
+  # The bootstrap pod is a client. It gets only the CA, because the key would let it act as a node.
   - patch: |
       apiVersion: v1
       kind: Pod
@@ -55,24 +54,3 @@ patches:
         volumes:
           - name: tls
             secret: { secretName: quorate-tls, items: [{ key: ca.crt, path: ca.crt }] }
-  # A patch with a target is skipped if nothing matches.
-  - target: { kind: CronJob, name: quorate-backup }
-    patch: |
-      apiVersion: batch/v1
-      kind: CronJob
-      metadata:
-        name: quorate-backup
-      spec:
-        jobTemplate:
-          spec:
-            template:
-              spec:
-                containers:
-                  - name: backup
-                    env:
-                      - { name: QUORATE_TLS_CA, value: /etc/quorate/tls/ca.crt }
-                    volumeMounts:
-                      - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
-                volumes:
-                  - name: tls
-                    secret: { secretName: quorate-tls, items: [{ key: ca.crt, path: ca.crt }] }

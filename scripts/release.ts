@@ -27,8 +27,6 @@ You can symlink bin/quorate into a directory on your PATH. To run a node under s
 The licenses of all included software are in licenses/, and ${SBOM_FILE} lists its versions.
 `;
 
-const BACKUP_FILES = ['docs/backup.md', 'deploy/quorate-backup.service', 'deploy/quorate-backup.timer'];
-
 function npm(directory: string, ...args: readonly string[]): void {
   execFileSync('npm', args, { cwd: directory, stdio: ['ignore', 'ignore', 'inherit'] });
 }
@@ -42,10 +40,8 @@ async function files(): Promise<Entry[]> {
     ...shared.map((entry) => ({ ...entry, path: entry.path.replace('challenge-executable', 'quorate') })),
     { path: 'README', content: README },
     { path: 'quorate.service', content: await readFile(join(root, 'deploy/quorate.service')) },
-    // Errors about a lost majority point to the first of these.
-    ...(await Promise.all(
-      BACKUP_FILES.map(async (path) => ({ path, content: await readFile(join(root, path)) })),
-    )),
+    // Errors about a lost majority point to this page.
+    { path: 'docs/backup.md', content: await readFile(join(root, 'docs/backup.md')) },
   ];
 }
 

@@ -18,10 +18,10 @@ function check(...args: string[]) {
 
 for (const [args, tools] of [
   [[], 'podman buildah busybox docker-compose'],
-  [['compose'], 'docker-compose busybox grpcurl'],
-  [['kubernetes'], 'etcd kube-apiserver kube-controller-manager kube-scheduler kubectl grpcurl'],
+  [['compose'], 'docker-compose busybox grpcurl weed'],
+  [['kubernetes'], 'etcd kube-apiserver kube-controller-manager kube-scheduler kubectl grpcurl weed'],
   [['prometheus'], 'prometheus promtool'],
-  [['production'], 'prometheus promtool'],
+  [['production'], 'prometheus promtool weed'],
   [['container', 'docker'], 'docker'],
 ] as const)
   test(`${['check.sh', ...args].join(' ')} fails if its tools are missing, and names them all`, (t) => {

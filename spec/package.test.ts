@@ -257,7 +257,7 @@ test('the optional LMDB binaries match the bundled LMDB version', async (t) => {
 });
 
 test('the Kubernetes manifests use the image of this version', async (t) => {
-  const files = ['kubernetes.yaml', 'kubernetes-backup.yaml'];
+  const files = ['kubernetes.yaml', 'kubernetes-restore.yaml'];
   const manifests = await Promise.all(files.map((file) => readFile(join(root, 'deploy', file), 'utf8')));
   const images = [...manifests.join('').matchAll(/image: (.*)/g)].map(([, image]) => image);
   t.deepEqual(images, Array(3).fill(`quorate:${manifest.version}`));

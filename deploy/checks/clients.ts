@@ -21,6 +21,21 @@ export function until(what: string, holds: () => boolean | Promise<boolean>): Pr
   return eventually(what, async () => ((await holds()) ? true : null), 180_000);
 }
 
+/** Waits until `location` has a backup from after this call, and returns its cluster's ID and its time. */
+export function backedUp(
+  location: string,
+  environment: object,
+): Promise<{ readonly id: string; readonly to: string }> {
+  // A file's time is read just after its snapshot was taken.
+  const since = Date.now() + 1_000;
+  const env = { ...process.env, ...environment };
+  const latest = async () => {
+    const { stdout } = await execute('quorate', ['backups', location, '--verify', '--json'], { env });
+    return JSON.parse(stdout).clusters.find(({ to }: { to: string }) => Date.parse(to) > since) ?? null;
+  };
+  return eventually(`${location} has a new backup`, () => latest().catch(() => null), 180_000);
+}
+
 /** Runs the example commands in the header of a file in deploy/ that match `wanted`. */
 export async function runHeader(file: string, wanted: RegExp, cwd: string): Promise<void> {
   const text = readFileSync(join(root, 'deploy', file), 'utf8').replaceAll('\\\n#', '');

@@ -4,12 +4,23 @@ import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { checkLimit, checkRejected, EXAMPLE_LIMIT, runHeader, type Target, until } from './clients.ts';
-import { type ContainerSpec, execute, Runtime, root } from './runtime.ts';
+import { S3Server } from '../../spec/service/backup/bucket.ts';
+import {
+  backedUp,
+  checkLimit,
+  checkRejected,
+  curl,
+  EXAMPLE_LIMIT,
+  runHeader,
+  type Target,
+  until,
+} from './clients.ts';
+import { type ContainerSpec, execute, HOST_ADDRESS, Runtime, root } from './runtime.ts';
 
 interface Service {
-  readonly entrypoint: readonly string[] | null;
-  readonly command: readonly string[] | null;
+  readonly entrypoint?: readonly string[];
+  readonly command?: readonly string[];
+  readonly depends_on?: Readonly<Record<string, unknown>>;
   readonly environment: Readonly<Record<string, string>>;
   readonly healthcheck: { readonly test: readonly ['CMD-SHELL', string] };
   readonly ports: readonly { readonly published: string; readonly target: number }[];
@@ -18,8 +29,7 @@ interface Service {
 }
 
 const NODES = ['quorate-1', 'quorate-2', 'quorate-3'] as const;
-const BACKUP = join(root, 'spec/compatibility/releases/1.2.0/backup.ndjson');
-type Name = (typeof NODES)[number] | 'configure';
+type Name = (typeof NODES)[number] | 'configure' | 'restore';
 
 interface Project {
   readonly name: string;
@@ -31,10 +41,20 @@ const directory = process.argv[2] ?? assert.fail('usage: compose.ts WORK_DIRECTO
 const deploy = join(directory, 'deploy');
 const runtime = await Runtime.start(
   directory,
-  [...NODES, 'configure'].map((name) => [name]),
+  [...NODES, 'configure', 'restore'].map((name) => [name]),
 );
+const bucket = await S3Server.start('backups', HOST_ADDRESS);
 const succeeds = async (child: ChildProcess) => (await once(child, 'exit'))[0] === 0;
 let limit = EXAMPLE_LIMIT;
+
+/** `variables` are those in the shell that runs Compose. */
+async function projectOf(name: string, files: readonly string[], variables = {}): Promise<Project> {
+  const options = ['--project-name', name, ...files.map((file) => `--file=${join(deploy, file)}`)];
+  const args = [...options, '--profile=restore', 'config', '--format=json'];
+  const { stdout } = await execute('docker-compose', args, { env: { PATH: process.env.PATH, ...variables } });
+  // A variable that isn't set in that shell is null here, and isn't set in the container either.
+  return JSON.parse(stdout, (_, value) => value ?? undefined);
+}
 
 function containerOf(project: Project, name: Name): ContainerSpec {
   const { entrypoint, command, environment, volumes = [], secrets = [] } = project.services[name];
@@ -69,9 +89,7 @@ function targetsOf({ services }: Project): Target[] {
 
 async function check(name: string, files: readonly string[], tls?: { readonly ca: string }): Promise<void> {
   console.log(files.join(' with '));
-  const options = ['--project-name', name, ...files.map((file) => `--file=${join(deploy, file)}`)];
-  const { stdout } = await execute('docker-compose', [...options, 'config', '--format=json']);
-  const project: Project = JSON.parse(stdout);
+  const project = await projectOf(name, files);
   const targets = targetsOf(project);
   const nodes = NODES.map((node) => runtime.run(containerOf(project, node)));
   await until('configure succeeds', () => succeeds(runtime.run(containerOf(project, 'configure'))));
@@ -91,30 +109,44 @@ async function check(name: string, files: readonly string[], tls?: { readonly ca
   }
 }
 
-/** The commands of docs/backup.md, in the first node's container. */
-async function checkRestore(): Promise<void> {
-  console.log('a restore');
-  const options = [
-    '--project-name=restored',
-    `--file=${join(deploy, 'compose.yaml')}`,
-    'config',
-    '--format=json',
-  ];
-  const env = { ...process.env, QUORATE_AWAIT_RESTORE: 'true' };
-  const project: Project = JSON.parse((await execute('docker-compose', options, { env })).stdout);
-  const nodes = NODES.map((node) => runtime.run(containerOf(project, node)));
+/** Backs up to a bucket, loses all volumes, and restores as `docker compose run restore` does. */
+async function checkRestore(
+  name: string,
+  files: readonly string[],
+  tls?: { readonly ca: string },
+): Promise<void> {
+  console.log(`a restore of ${files.join(' with ')}`);
+  const location = `s3://backups/${name}`;
+  const variables = { ...bucket.environment, QUORATE_BACKUP: location, QUORATE_BACKUP_INTERVAL: '1s' };
+  const lost = await projectOf(`${name}-lost`, files, variables);
+  const target = { ...(targetsOf(lost)[0] as Target), ...tls };
+  const old = NODES.map((node) => runtime.run(containerOf(lost, node)));
+  await until('configure succeeds', () => succeeds(runtime.run(containerOf(lost, 'configure'))));
+  await until('the node is healthy', () => isHealthy(lost, NODES[0]));
+  assert.equal(await curl(target, '/counter/apples', '-d', '5'), '5');
+  await backedUp(location, bucket.environment);
+  await Promise.all(old.map((node) => node.kill('SIGKILL') && succeeds(node)));
+
+  // Another project has other volumes.
+  const project = await projectOf(`${name}-restored`, files, variables);
+  const dependencies = Object.keys(project.services.restore.depends_on ?? {}) as Name[];
+  assert.deepEqual(dependencies, NODES);
+  const nodes = dependencies.map((node) => runtime.run(containerOf(project, node)));
+  const args = [location, '--advance', 'apples=100'];
+  assert.ok(await succeeds(runtime.run({ ...containerOf(project, 'restore'), args })));
+  // The next `docker compose up` must leave the cluster alone.
   assert.ok(await succeeds(runtime.run(containerOf(project, 'configure'))));
-  const first = containerOf(project, NODES[0]);
-  cpSync(BACKUP, join(runtime.volume('restored-data-1'), 'backup.ndjson'));
-  const args = [`env TMPDIR=/data quorate restore - --members ${NODES.join()} < /data/backup.ndjson`];
-  assert.ok(await succeeds(runtime.run({ ...first, entrypoint: ['busybox', 'sh', '-c'], args })));
   for (const node of NODES) await until(`${node} is healthy`, () => isHealthy(project, node));
+  assert.equal(await curl(target, '/counter/apples/consistent_value'), '105');
   for (const node of nodes) assert.ok(node.kill() && (await succeeds(node)));
 }
 
 cpSync(join(root, 'deploy'), deploy, { recursive: true, filter: (path) => !path.endsWith('/certs') });
 await check('plaintext', ['compose.yaml']);
 await runHeader('compose-tls.yaml', /^(quorate|chmod) /, directory);
-await check('tls', ['compose.yaml', 'compose-tls.yaml'], { ca: join(deploy, 'certs/ca.pem') });
-await checkRestore();
+const tls = { ca: join(deploy, 'certs/ca.pem') };
+await check('tls', ['compose.yaml', 'compose-tls.yaml'], tls);
+await checkRestore('plaintext', ['compose.yaml']);
+await checkRestore('tls', ['compose.yaml', 'compose-tls.yaml'], tls);
+await bucket.stop();
 console.log('passed');

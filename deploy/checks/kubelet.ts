@@ -51,7 +51,7 @@ interface Volume {
   readonly name: string;
   readonly persistentVolumeClaim?: { readonly claimName: string };
   readonly configMap?: Projection & { readonly name: string };
-  readonly secret?: Projection & { readonly secretName: string };
+  readonly secret?: Projection & { readonly secretName: string; readonly optional?: boolean };
 }
 
 /** A ConfigMap or a Secret. */
@@ -73,6 +73,7 @@ export interface Pod {
         readonly command?: readonly string[];
         readonly args?: readonly string[];
         readonly env?: readonly Variable[];
+        readonly envFrom?: readonly { readonly secretRef: { readonly name: string } }[];
         readonly ports?: readonly { readonly name: string; readonly containerPort: number }[];
         readonly volumeMounts?: readonly {
           readonly name: string;
@@ -196,6 +197,7 @@ async function project({ configMap, secret }: Volume, directory: string, group =
     'GET',
     secret ? `secrets/${secret.secretName}` : `configmaps/${configMap?.name}`,
   );
+  if (data === undefined && secret?.optional) return;
   const at = (...names: string[]) => join(directory, ...names);
   const version = `..${metadata.resourceVersion}`;
   const previous = existsSync(at('..data')) ? readlinkSync(at('..data')) : null;
@@ -301,8 +303,12 @@ export class Kubelet {
 
   async #start(pod: Pod, container: Container): Promise<void> {
     const { name } = pod.metadata;
-    const [{ image, command, args, env = [], volumeMounts = [] }] = pod.spec.containers;
+    const [{ image, command, args: given, env = [], envFrom = [], volumeMounts = [] }] = pod.spec.containers;
     const environment: NodeJS.ProcessEnv = {};
+    for (const { secretRef } of envFrom) {
+      const { data = {} } = await api<Partial<Files>>('GET', `secrets/${secretRef.name}`);
+      for (const [key, value] of Object.entries(data)) environment[key] = atob(value);
+    }
     for (const variable of env) environment[variable.name] = await resolve(variable, name);
     const volumes = await this.#volumes(pod);
     if (volumes === null) return;
@@ -312,6 +318,8 @@ export class Kubelet {
     }));
     const host = NODE_POD.test(name) ? name : 'clients';
     const entrypoint = image === BROKEN_IMAGE ? ['false'] : command;
+    // A command replaces the image's default arguments too.
+    const args = given ?? (command && []);
     container.process = this.#runtime.run({ name, host, entrypoint, args, environment, mounts });
     container.starts += 1;
   }

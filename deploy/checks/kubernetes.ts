@@ -1,12 +1,22 @@
 /** Runs the Kubernetes procedures of docs/setup.md against real controllers and real nodes. See deploy/check.sh. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { checkLimit, checkRejected, curl, EXAMPLE_LIMIT, runHeader, type Target, until } from './clients.ts';
+import { S3Server } from '../../spec/service/backup/bucket.ts';
+import {
+  backedUp,
+  checkLimit,
+  checkRejected,
+  curl,
+  EXAMPLE_LIMIT,
+  runHeader,
+  type Target,
+  until,
+} from './clients.ts';
 import { BROKEN_IMAGE, Kubelet, kubectl, startControlPlane } from './kubelet.ts';
-import { execute, root } from './runtime.ts';
+import { execute, HOST_ADDRESS, root } from './runtime.ts';
 
 const directory = process.argv[2] ?? assert.fail('usage: kubernetes.ts WORK_DIRECTORY');
 const kubelet = await Kubelet.start(directory);
@@ -41,7 +51,6 @@ async function apply(change: Partial<typeof desired> = {}): Promise<void> {
 
 async function applyTls(change?: (text: string) => string): Promise<void> {
   edit('kubernetes.yaml');
-  edit('kubernetes-backup.yaml');
   edit('kustomization.yaml', change);
   await kubectl('apply', '--validate=strict', '--kustomize', directory);
 }
@@ -97,6 +106,21 @@ async function step(title: string, action: () => Promise<unknown>): Promise<void
     total += 1;
     assert.equal(await (await fetch(`${counter}/consistent_value`)).text(), `${total}`);
   }
+}
+
+/** Destroys the cluster, and restores it as docs/backup.md says. `start` applies the nodes' manifest. */
+async function restore(start: () => Promise<void>, args: readonly string[]): Promise<void> {
+  await kubectl('delete', 'statefulset/quorate');
+  await deletePods('quorate-bootstrap');
+  await Promise.all([0, 1, 2].map(isGone));
+  await kubectl('delete', 'persistentvolumeclaims', '--selector', 'app.kubernetes.io/name=quorate');
+  await start();
+  const job = edit('kubernetes-restore.yaml', (text) =>
+    text.replace('args: []', `args: ${JSON.stringify(args)}`),
+  );
+  await kubectl('replace', '--force', '--validate=strict', '--filename', job);
+  await kubectl('wait', '--for=condition=complete', '--timeout=180s', 'job/quorate-restore');
+  await bootstrapped();
 }
 
 await startControlPlane(directory);
@@ -230,8 +254,7 @@ const token = (
   await execute('quorate', ['tokens', 'add', 'ops', '--admin'], { cwd: directory })
 ).stdout.trim();
 await kubectl('create', 'secret', 'generic', 'quorate', '--from-file', secret, '--from-file', tokens);
-for (const name of ['quorate-bootstrap', 'quorate-backup'])
-  await kubectl('create', 'secret', 'generic', name, `--from-literal=token=${token}`);
+await kubectl('create', 'secret', 'generic', 'quorate-bootstrap', `--from-literal=token=${token}`);
 const tokenPatch = Object.entries({
   'volumes/0': { name: 'auth', secret: { secretName: 'quorate' } },
   'containers/0/volumeMounts/0': { name: 'auth', mountPath: '/auth' },
@@ -239,10 +262,9 @@ const tokenPatch = Object.entries({
   'containers/0/env/1': { name: 'QUORATE_TOKENS', value: '/auth/quorate-tokens.json' },
 }).map(([path, value]) => ({ op: 'add', path: `/spec/template/spec/${path}`, value }));
 desired.replicas = 3;
-await applyTls((text) => {
-  const patch = JSON.stringify({ target: { kind: 'StatefulSet' }, patch: JSON.stringify(tokenPatch) });
-  return `${text.replace('# - kubernetes-backup', '- kubernetes-backup')}  - ${patch}\n`;
-});
+const withTokens = (text: string) =>
+  `${text}  - ${JSON.stringify({ target: { kind: 'StatefulSet' }, patch: JSON.stringify(tokenPatch) })}\n`;
+await applyTls(withTokens);
 await bootstrapped();
 await rollout();
 await checkServices({ ca, token });
@@ -257,25 +279,32 @@ await until('the new certificate is in use', async () =>
   (await curl({ ...service, ca }, '/livez', '--write-out', '%{certs}')).includes(renewed),
 );
 
-console.log('Back up over TLS');
-await kubectl('create', 'job', '--from', 'cronjob/quorate-backup', 'first-backup');
-await kubectl('wait', '--for=condition=complete', '--timeout=180s', 'job/first-backup');
-const [backup = ''] = globSync(join(directory, '*/quorate-*.ndjson'));
-assert.match(readFileSync(backup, 'utf8'), /example\/user=/);
+console.log('Turn on backups in the running cluster');
+const bucket = await S3Server.start('backups', HOST_ADDRESS);
+const location = `s3://backups/quorate`;
+const settings = { ...bucket.environment, QUORATE_BACKUP: location, QUORATE_BACKUP_INTERVAL: '1s' };
+const literals = Object.entries(settings).map(([name, value]) => `--from-literal=${name}=${value}`);
+await kubectl('create', 'secret', 'generic', 'quorate-backup', ...literals);
+await kubectl('rollout', 'restart', 'statefulset/quorate');
+await rollout();
+const secured = { ...service, ca, token };
+await curl(secured, '/counter/apples', '-d', '5');
+const { id, to } = await backedUp(location, bucket.environment);
+await curl(secured, '/counter/apples', '-d', '1');
+await backedUp(location, bucket.environment);
 
-console.log('Restore that backup into a new cluster');
-await kubectl('delete', 'statefulset/quorate');
-await deletePods('quorate-bootstrap');
-await Promise.all([0, 1, 2].map(isGone));
-await kubectl('delete', 'persistentvolumeclaims', ...[0, 1, 2].map((ordinal) => `data-quorate-${ordinal}`));
+console.log('Restore an earlier moment, with TLS and tokens');
 await kubectl('create', 'configmap', 'quorate-bootstrap', '--from-literal', 'await-restore=true');
-await apply();
-await bootstrapped();
-await Promise.all([0, 1, 2].map(waitsToJoin));
-total = 0;
-await step('All pods serve after the restore', () =>
-  execute('quorate', ['restore', backup, '--members', [0, 1, 2].map(host).join()]),
-);
+await restore(() => applyTls(withTokens), [`--at=${to}`, '--advance=apples=100']);
+assert.equal(await curl(secured, '/counter/apples/consistent_value'), '105');
+await backedUp(location, bucket.environment);
 
+await step("Restore the first cluster's latest backup, with neither", async () => {
+  await kubectl('delete', 'secrets', 'quorate-tls', 'quorate-bootstrap');
+  await restore(apply, [`--cluster=${id}`]);
+  total = 6;
+});
+
+await bucket.stop();
 console.log('passed');
 process.exit(0);

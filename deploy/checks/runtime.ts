@@ -11,6 +11,8 @@ export const execute = promisify(execFile);
 export const root = join(import.meta.dirname, '../..');
 /** The user and group of the Containerfile. */
 export const USER = 65_532;
+/** The address at which containers reach this process's network namespace. */
+export const HOST_ADDRESS = '192.0.2.1';
 /** The root directory of every container. */
 const IMAGE = '/run/image';
 
@@ -19,8 +21,8 @@ export interface ContainerSpec {
   readonly name: string;
   /** One of the runtime's hosts, whose network namespace the container joins. */
   readonly host: string;
-  readonly entrypoint?: readonly string[] | null | undefined;
-  readonly args?: readonly string[] | null | undefined;
+  readonly entrypoint?: readonly string[] | undefined;
+  readonly args?: readonly string[] | undefined;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly mounts: readonly { readonly source: string; readonly target: string }[];
 }
@@ -42,7 +44,7 @@ export class Runtime {
     const shell = (script: string, ...args: string[]) => execute('sh', ['-ec', script, 'sh', ...args]);
     await shell(`mount -t tmpfs tmpfs /run
       ip link add name switch up type bridge
-      ip address add 192.0.2.1/24 dev switch`);
+      ip address add ${HOST_ADDRESS}/24 dev switch`);
     let table = '127.0.0.1 localhost\n';
     for (const [index, names] of hosts.entries()) {
       const address = `192.0.2.${10 + index}`;

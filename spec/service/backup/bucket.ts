@@ -1,4 +1,4 @@
-/** A real S3 server on loopback: SeaweedFS, whose program is `weed`. */
+/** A real S3 server, by default on loopback: SeaweedFS, whose program is `weed`. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -21,11 +21,11 @@ export class S3Server {
   readonly #child: ChildProcess;
   readonly #directory: string;
 
-  private constructor(child: ChildProcess, directory: string, port: number) {
+  private constructor(child: ChildProcess, directory: string, host: string, port: number) {
     this.#child = child;
     this.#directory = directory;
     this.environment = {
-      AWS_ENDPOINT_URL: `http://127.0.0.1:${port}`,
+      AWS_ENDPOINT_URL: `http://${host}:${port}`,
       AWS_ACCESS_KEY_ID: CREDENTIALS.accessKeyId,
       AWS_SECRET_ACCESS_KEY: CREDENTIALS.secretAccessKey,
       // Without a region, the SDK would ask the instance metadata service, which is not on loopback.
@@ -34,7 +34,7 @@ export class S3Server {
   }
 
   /** Resolves once the server stores objects in `bucket`. */
-  static async start(bucket: string): Promise<S3Server> {
+  static async start(bucket: string, host = '127.0.0.1'): Promise<S3Server> {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-s3-'));
     const credentials = [{ accessKey: CREDENTIALS.accessKeyId, secretKey: CREDENTIALS.secretAccessKey }];
     const identities = [{ name: 'test', credentials, actions: ['Admin', 'Read', 'List', 'Write'] }];
@@ -42,12 +42,12 @@ export class S3Server {
     const ports = await freePorts(PORTS.length);
     const flags = [
       ...PORTS.map((flag, at) => `-${flag}=${ports[at]}`),
-      ...['-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-dir=.', '-s3', '-s3.config=s3.json', '-s3.port.iceberg=0'],
+      ...[`-ip=${host}`, `-ip.bind=${host}`, '-dir=.', '-s3', '-s3.config=s3.json', '-s3.port.iceberg=0'],
       ...['-filer.localSocket=filer.sock', '-s3.localSocket=s3.sock', '-master.electionTimeout=200ms'],
       ...['-master.volumeSizeLimitMB=256', '-volume.max=32', '-volume.minFreeSpace=0'],
     ];
     const child = spawn('weed', ['server', ...flags], { cwd: directory, stdio: 'ignore' });
-    const server = new S3Server(child, directory, ports[PORTS.indexOf('s3.port')] as number);
+    const server = new S3Server(child, directory, host, ports[PORTS.indexOf('s3.port')] as number);
     const endpoint = server.environment.AWS_ENDPOINT_URL as string;
     const client = new S3Client({
       endpoint,
