@@ -1,13 +1,14 @@
 /** Every route that shows old periods, at a node that has the history entry and at one that doesn't. */
 
 import test, { type ExecutionContext } from 'ava';
+import { ticks } from '../../../src/base/limits.ts';
 import type { EntryRow } from '../../../src/consensus/register/recent-entries.ts';
 import { entryKey } from '../../../src/consensus/store/store.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import { HISTORY_ID } from '../../../src/counter/state/history-entry.ts';
 import { recordOf } from '../../../src/service/backup/records.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
-import { withClosedDays } from '../../counter/old-customer.ts';
+import { DAY, withClosedDays } from '../../counter/old-customer.ts';
 import { ask, serve } from './harness.ts';
 
 const NOW = Date.UTC(2030, 0, 20, 12);
@@ -32,7 +33,11 @@ async function start(t: ExecutionContext) {
   }
   cluster.tick(30);
   t.deepEqual(cluster.testNode('a').core.peek(RECORD.name)?.entries.runs, []);
-  return { service, send, importing, rows: cluster.testNode('a').disk.entries };
+  const passTimeAt = (now: number) => {
+    clock.now = now;
+    cluster.tick(ticks(3_000));
+  };
+  return { service, send, importing, passTimeAt, rows: cluster.testNode('a').disk.entries };
 }
 
 test('reads, reports, exports and imports see all periods, and the entry is not a key', async (t) => {
@@ -67,4 +72,18 @@ test('a node without the entry shows no periods at all, but still admits writes 
   t.regex((await send('GET', '/dashboard/customers')).text, /api:acme/);
   rows.set(KEY, row);
   t.like(await send('GET', '/counter/api:acme/usage'), { status: 200 });
+});
+
+test('an idle customer loses no periods to clocks that were a year ahead', async (t) => {
+  const { send, passTimeAt } = await start(t);
+  for (const now of [NOW + 365 * DAY, NOW]) passTimeAt(now);
+  t.is(JSON.parse((await send('GET', '/counter/api:acme/usage')).text).periods.length, 11);
+});
+
+test('an expired entry is purged once its counter no longer refers to it', async (t) => {
+  const { send, passTimeAt, rows } = await start(t);
+  passTimeAt(NOW + 365 * DAY);
+  t.like(await send('POST', '/counter/api:acme', '1'), { status: 200 });
+  passTimeAt(NOW + 366 * DAY);
+  t.false(rows.has(KEY));
 });
