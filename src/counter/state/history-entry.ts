@@ -80,7 +80,7 @@ export function withHistoryLoaded<S extends WithEntries>(
   const content = entry && unlessMalformed(decodeHistory, entry.content);
   if (content?.version === sealed.version)
     return { ...state, sealed: { dueAt: sealed.dueAt, encoded: content.encoded } };
-  // The row of an idle customer is purged after the last of its periods was dropped, and no vote updates the state.
+  // By the horizon, the last of its periods was dropped, and a node that has a later state may have purged the row.
   return sealed.expiresAt <= horizon ? { ...state, sealed: undefined } : null;
 }
 

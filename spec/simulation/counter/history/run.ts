@@ -187,7 +187,7 @@ function run(plan: HistoryPlan, { log, tracing }: Observer = {}): Report {
   return { seed, nodes: nodes.length, events: agenda.events, counts, convergedIn, virtualMs: agenda.now };
 }
 
-/** Leaves the customers idle until their rows are purged. Reads must work before and after that, and so must the next write. */
+/** Leaves the customers idle until their history expires. Reads must still work, and the next write must get the rows purged. */
 function letHistoryExpire(
   { nodes, counters }: HistoryPlan,
   world: CounterWorld,
@@ -213,12 +213,12 @@ function letHistoryExpire(
   clock.leap((HISTORY + 3) * HOUR);
   const hasRows = ({ disk }: CounterHost) => disk.entries.values().some(({ id }) => id === HISTORY_ID);
   if ([...cluster.hosts].some(hasRows)) world.history.count('rows purged');
-  eventually('purged', () => ![...cluster.hosts].some(hasRows));
   readEverywhere();
   const counted = () => world.history.eventCounts.get('add counted') ?? 0;
   const expected = counted() + counters.length;
   for (const counter of counters)
     clients.send({ kind: 'request', type: 'add', node: nodes[0] as NodeId, counter });
   eventually('writes', () => counted() >= expected);
+  eventually('purged', () => ![...cluster.hosts].some(hasRows));
   readEverywhere();
 }
