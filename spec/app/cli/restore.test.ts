@@ -141,6 +141,16 @@ test.serial('a backup beats a stale survivor that was exported later, in either 
   });
 });
 
+test.serial('a file from a node that was catching up is restored and imported with a warning', async (t) => {
+  const [node] = await machines(t, 0);
+  const file = await fileWith(t, BACKUP.replace('"sha256"', '"incomplete":1,"sha256"'));
+  const warning = /Warning: .* may lack the keys, holds or old usage periods of 1 counter\./;
+  t.regex(await restore([file], [node]), warning);
+  printed = [];
+  await importCounters(file, { node: [node.address], overwrite: true });
+  t.regex(printed.join('\n'), warning);
+});
+
 const fileAt = (path: string, position: string, more = {}) => ({
   path,
   summary: { ...new BackupParser().summary, cluster: ['x', 'y'], position, ...more },
