@@ -26,7 +26,7 @@ import {
   openVerified,
   printAge,
   type Summary,
-  warnIfDamaged,
+  warnOfGaps,
 } from './open-backup.ts';
 import { formatCounters, formatEntries, formatRecords, ProgressLine } from './output.ts';
 import {
@@ -73,7 +73,7 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
     console.error(`Reading ${formatRecords(backup.summary)} from ${backup.path}.`);
     printAge(backup);
   }
-  warnIfDamaged(backup);
+  warnOfGaps(backup);
   if (options.check) return check(backup, options);
   const report = await sendBackup(backup, options);
   if (options.json) console.log(JSON.stringify(report));

@@ -17,7 +17,7 @@ import { BackupParser, InvalidBackup } from '../../service/backup/file.ts';
 import { type BackupRecord, isEntry } from '../../service/backup/records.ts';
 import { bucketIn } from '../../service/settings.ts';
 import { chooseCluster, type Moment, parseMoment } from './archives.ts';
-import { formatRecords, formatTime, ProgressLine } from './output.ts';
+import { formatCounters, formatRecords, formatTime, ProgressLine } from './output.ts';
 
 /** The flags that select a moment of an archive, and some of a backup's counters. */
 export interface BackupSelection extends Moment {
@@ -73,9 +73,13 @@ export async function openVerified(
   }
 }
 
-export function warnIfDamaged({ path, summary }: OpenBackup): void {
+export function warnOfGaps({ path, summary }: OpenBackup): void {
   if (summary.damaged > 0)
     console.error(`Warning: ${path} is from a damaged node, and lacks what could not be read.`);
+  if (summary.incomplete > 0)
+    console.error(
+      `Warning: ${path} may lack the keys, holds or old usage periods of ${formatCounters(summary.incomplete)}. Compare it with your latest backup.`,
+    );
 }
 
 /** When the backup was taken, in RFC 3339. Null if it doesn't say. */

@@ -9,7 +9,7 @@ import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
 import { sendBackup } from './import.ts';
 import { expectUnclaimed, OneCluster } from './members.ts';
-import { type OpenBackup, openVerified, printAge, timeOf, warnIfDamaged } from './open-backup.ts';
+import { type OpenBackup, openVerified, printAge, timeOf, warnOfGaps } from './open-backup.ts';
 import { formatRecords } from './output.ts';
 import { peerOf, requestOk, withRetries } from './request.ts';
 import { DEFAULT_TARGETS, type Target, type Targets } from './targets.ts';
@@ -70,7 +70,7 @@ async function run(
   console.error(`Restoring ${formatRecords(summary)} from ${path}${choice}.`);
   printAge(chosen);
   for (const line of latest.advances.describe()) console.error(line);
-  warnIfDamaged(chosen);
+  warnOfGaps(chosen);
   for (const other of candidates.filter((one) => one !== latest && one.summary.consistency === 'local'))
     console.error(
       `Warning: ${other.path} is not used, so the increments that only its node has (status 202) are lost.`,
