@@ -99,7 +99,7 @@ const changePlan: Action = {
   label: 'Change plan',
   done: 'The plan was changed.',
   note:
-    "It replaces the whole subscription, until your payment system replaces it again. This period's usage counts against the new " +
+    "This replaces the whole subscription, until your payment system replaces it again. This period's usage counts against the new " +
     'limits, and is still billed under the plan that admitted it.',
   isRemedy: ({ cause }) => cause === 'No plan' || cause === 'Unknown plan' || cause === 'Allowance spent',
   isAvailable: ({ plan }) => plan !== null,
@@ -157,7 +157,7 @@ function endOf(date: string, customer: Customer, policy: string): string | null 
 const raiseLimit: Action = {
   label: 'Raise a limit',
   done: 'The limit was raised.',
-  note: 'The raise is an override, so no change of plan ends it early. For a larger allowance, grant credits.',
+  note: 'The higher limit stays in effect even if the plan changes. To give more usage than the plan includes, grant credits instead.',
   isRemedy: (status, customer) => status.limit !== undefined && !lacksBalance(status, customer),
   isAvailable: (customer) => hasPlan(customer) && raisable(customer).length > 0,
   fields({ customer }, status, form) {
@@ -227,7 +227,7 @@ const grantCredits: Action = {
 const resetQuota: Action = {
   label: 'Reset quota',
   done: 'The quota was reset.',
-  note: "The allowance and the other limits start over, but not the overage, and the counter's value becomes 0. Invoices don't change.",
+  note: "The allowance and the other limits start over, and the counter's value becomes 0. Overage that was already used still counts toward its cap. Invoices don't change.",
   isAvailable: isEnforced,
   change: () => ({
     preview: { reset: '' },
@@ -245,7 +245,7 @@ const BLOCKS = [
 const block: Action = {
   label: 'Block',
   done: 'The customer was blocked.',
-  note: 'New calls and holds are rejected, whatever becomes of the subscription. Work that is already reserved is still billed.',
+  note: 'New calls and holds are rejected, even if the subscription changes. Work that is already reserved is still billed.',
   isAvailable: (customer) => hasPlan(customer) && !boundsOf(customer).blocked,
   fields: () => choice('Duration', 'duration', BLOCKS, ''),
   change(form, { time }) {

@@ -276,7 +276,7 @@ export class CounterPage {
     if (body === null) return isBilled ? this.#placeholder('grants', failure) : null;
     if (body.grants.length === 0)
       return isBilled
-        ? h('p', { class: 'empty' }, 'No grants, apart from any that expired over 35 days ago.')
+        ? h('p', { class: 'empty' }, 'No grants. Those that expired over 35 days ago are not listed.')
         : null;
     const rows = body.grants.map((one) => [
       ...grantRow(one),
@@ -286,7 +286,9 @@ export class CounterPage {
     ]);
     return [
       scroller('Grants', 'grants', textTable([...GRANT_HEADINGS, ''], rows)),
-      body.next ? h('small', {}, 'These are only some. To list all grants, run quorate credits show.') : null,
+      body.next
+        ? h('small', {}, 'Only some grants are shown. To list them all, run quorate credits show.')
+        : null,
     ];
   }
 
@@ -323,7 +325,11 @@ export class CounterPage {
       return plan === null ? h('p', { class: 'empty' }, 'No window or limit is active.') : null;
     return [
       metersTable(meters),
-      h('small', {}, `Each maximum is from the latest request that ${peer ?? 'this node'} received.`),
+      h(
+        'small',
+        {},
+        `Callers pass these limits with each request. The maximums shown are from the latest request that ${peer ?? 'this node'} received.`,
+      ),
     ];
   }
 

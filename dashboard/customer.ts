@@ -95,20 +95,30 @@ export function verdictBox({ customer, silentNodes }: CustomerReport, isStale: b
 }
 
 function describeRejection({ rejection, time }: Customer, silentNodes: number): Child {
-  const gap = silentNodes === 0 ? '' : ` ${plural(silentNodes, 'node')} could not be asked.`;
-  if (rejection === null) return `No recent rejection.${gap}`;
+  const gap =
+    silentNodes === 0
+      ? ''
+      : ` ${plural(silentNodes, 'node')} did not respond, so a rejection there would not be shown.`;
+  if (rejection === null) return `No recent rejection was found.${gap}`;
   const { amount, limits, plan, bounds, node } = rejection;
   const by = limits.map((limit) =>
     limit === 'rate' ? 'the rate limit' : limit === 'total' ? 'the maximum' : `the limit ${periodOf(limit)}`,
   );
   const isBlocked = (bounds as PlanBounds | null)?.blocked === true;
   const other =
-    bounds === null ? '' : plan === null ? ', for lack of a plan' : isBlocked ? ', by a block' : '';
+    bounds === null
+      ? ''
+      : plan === null
+        ? ' because the customer had no plan'
+        : isBlocked
+          ? ' because the customer was blocked'
+          : '';
   return [
-    h('b', {}, 'Latest rejection: '),
-    `an amount of ${digits(amount)}`,
-    by.length === 0 ? other : `, by ${by.join(' and ')}`,
-    `, ${duration(Math.max(1, time - rejection.time))} ago (${instant(rejection.time, 'UTC')} UTC, on ${node}).${gap}`,
+    h('b', {}, 'Last rejected '),
+    `${duration(Math.max(1, time - rejection.time))} ago (${instant(rejection.time, 'UTC')} UTC, on ${node}): `,
+    `an amount of ${digits(amount)} `,
+    by.length === 0 ? `was not admitted${other}` : `would have exceeded ${by.join(' and ')}`,
+    `.${gap}`,
   ];
 }
 

@@ -174,7 +174,7 @@ function restoring({ cluster: { own } }: View): Finding | null {
   return {
     severity: 'critical',
     headline: 'All requests are failing: a restore has not finished',
-    detail: 'The cluster serves no client until the whole backup is in.',
+    detail: 'The cluster does not serve clients until the whole backup has been restored.',
     advice: 'Wait for `quorate restore`, or run it again if it was interrupted.',
   };
 }
@@ -202,7 +202,7 @@ function fullDisks(view: View): Finding | null {
     severity: 'critical',
     headline: `Writes that need space are failing: ${nameOrCount(full, view)} ${have} a full disk`,
     detail:
-      'The nodes with space are no majority, so the cluster rejects new counters, idempotency keys and holds.',
+      'Fewer than a majority of the nodes have disk space, so the cluster rejects new counters, idempotency keys and holds.',
     advice: adviceForFull(full),
   };
 }
@@ -235,7 +235,7 @@ function tooManyKeys(view: View): Finding | null {
     severity: 'critical',
     headline: 'Writes with new idempotency keys or holds are failing',
     detail:
-      'The cluster has reached --max-keys, or its last 1%, which tokens without assign cannot use. Retries and writes without a key still work.',
+      'The stored keys and holds have reached --max-keys, or 99% of it, which is the limit for tokens without the assign permission. Retries and writes without a key still work.',
     advice: `Raise --max-keys with a rolling restart. ${see('Too many keys')}`,
   };
 }
@@ -275,7 +275,9 @@ function otherFailures(view: View): Finding | null {
 function availability({ cluster: { own }, nodes }: View, service: string): string {
   const spare = nodes.filter(({ state }) => state !== 'down').length - majorityOf(nodes.length);
   const margin =
-    spare > 0 ? `The cluster can lose ${spare} more.` : 'One more failure would stop all writes.';
+    spare > 0
+      ? `Writes can continue if ${spare} more ${spare === 1 ? 'node fails' : 'nodes fail'}.`
+      : 'One more failure would stop all writes.';
   return own.ready ? `${service} ${margin}` : service;
 }
 
@@ -405,7 +407,7 @@ function differentPolicies({ nodes }: View): Finding | null {
   );
   return warning(
     'The nodes have different policies',
-    "A request's limits depend on the node that receives it.",
+    'The same request can get different limits, depending on which node receives it.',
     `Give every node the same file, and check their logs for “policies not read”. The digests are ${groups.join('; ')}.`,
   );
 }
@@ -484,7 +486,7 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
     [
       keys.stored > THRESHOLDS.QuorateKeysNearLimit * keys.max,
       `${name} stores ${count(keys.stored)} of at most ${count(keys.max)} keys`,
-      "From half of that, a failover can count a gateway's request twice. At the limit, new idempotency keys and holds are rejected.",
+      "Once half of the limit is in use, a gateway's request can be counted twice if a node fails. At the limit, new idempotency keys and holds are rejected.",
       see('Too many keys'),
     ],
     [

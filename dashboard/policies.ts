@@ -17,7 +17,7 @@ export function policiesTable({ policies, nodes }: View): Child {
     h(
       'small',
       {},
-      `On ${scope} nodes. Writes that are over the limit were let through by soft or shadow mode. The last column counts since each node started.`,
+      `These figures are from ${scope} nodes. “Over limit” counts writes that exceeded a limit, but that soft or shadow mode let through. The last column is a total since each node started.`,
     ),
   );
 }

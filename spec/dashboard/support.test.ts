@@ -259,7 +259,7 @@ check('with a node dead, the keyboard alone finds, blocks, unblocks and resets a
   await page.getByTitle('Node 3 is unreachable').waitFor();
   await page.keyboard.type('Initech');
   await page.keyboard.press('Enter');
-  await page.getByText('1 node could not be asked.').waitFor();
+  await page.getByText('1 node did not respond, so a rejection there would not be shown.').waitFor();
   for (const [action, row, outcome, status] of [
     ['Block', /^State Active Blocked$/, 'The customer was blocked.', 409],
     ['Unblock', /^State Blocked Active$/, 'The block was lifted.', 200],
