@@ -164,6 +164,11 @@ test('at the same position, a local export wins, because it has pending writes t
   for (const order of [files, files.toReversed()]) t.is(latestOf(order).path, 'survivor');
 });
 
+test('at the same position, a complete backup wins over an incomplete local export', (t) => {
+  const files = [fileAt('backup', 'a1'), fileAt('survivor', 'a1', { consistency: 'local', incomplete: 1 })];
+  for (const order of [files, files.toReversed()]) t.is(latestOf(order).path, 'backup');
+});
+
 test('at the same position, the export of an intact node wins over that of a damaged one', (t) => {
   const files = [
     fileAt('damaged', 'a1', { consistency: 'local', damaged: 1 }),

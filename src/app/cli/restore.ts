@@ -99,14 +99,14 @@ async function run(
 
 /**
  * The backup with the highest position. `createdAt` says nothing, because a survivor's data may be much older than its export. Of
- * two at the same position, a local export also has the writes that its node didn't know to be committed, and an intact one
- * has no stale counters.
+ * two at the same position, a complete one comes first, because the other may lack keys, holds or old usage periods. After that, a
+ * local export also has the writes that its node didn't know to be committed, and an intact one has no stale counters.
  */
 export function latestOf<Backup extends Pick<OpenBackup, 'path' | 'summary'>>(
   backups: readonly Backup[],
 ): Backup {
-  const rankOf = ({ summary }: Backup) =>
-    `${summary.position} ${summary.consistency === 'local' ? 1 : 0} ${summary.damaged === 0 ? 1 : 0}`;
+  const rankOf = ({ summary: { position, incomplete, consistency, damaged } }: Backup) =>
+    [position, ...[incomplete === 0, consistency === 'local', damaged === 0].map(Number)].join(' ');
   const latest = backups.reduce((best, one) => (rankOf(one) > rankOf(best) ? one : best));
   const undecided = (reason: string) =>
     new Error(`${reason}. Name only the file to restore. Nothing was changed.`);
