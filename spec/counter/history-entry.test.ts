@@ -5,6 +5,7 @@ import { MalformedError } from '../../src/base/bytes.ts';
 import { MAX_ENTRY_BYTES, MAX_LINES, MAX_PLAN_NAME_BYTES } from '../../src/base/limits.ts';
 import { type Entry, recentEntry } from '../../src/consensus/register/recent-entries.ts';
 import { OLDEST_VERSION, VERSION_2_1 } from '../../src/consensus/register/version.ts';
+import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { EMPTY_LEDGER } from '../../src/counter/accounts/ledger.ts';
 import { boundsAt, UNBOUNDED } from '../../src/counter/limits/bounds.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
@@ -14,8 +15,9 @@ import { ERASE } from '../../src/counter/ops/erase.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { decodeHistory, HISTORY_ID, withHistoryLoaded } from '../../src/counter/state/history-entry.ts';
 import { isReference } from '../../src/counter/state/sealed.ts';
-import { apply, type CounterState, zero } from '../../src/counter/state/state.ts';
+import { apply, type CounterState, deadAt, zero } from '../../src/counter/state/state.ts';
 import { encodeState } from '../../src/counter/state/state-format.ts';
+import type { Expiry } from '../../src/counter/value.ts';
 import { at, FakeRows, opsBatch, runOn, sumBatch } from './batches.ts';
 import { DAY, withClosedDays } from './old-customer.ts';
 import { add } from './operations.ts';
@@ -54,6 +56,13 @@ class Customer {
     return loaded && usageOf(loaded, now).length;
   }
 }
+
+/** A value with ten closed days, whose TTL ends `days` after NOW. */
+const withTtl = (days: number) => ({
+  ...withClosedDays(10, NOW),
+  ttl: { from: NOW, ends: NOW + days * DAY },
+});
+const expiringIn = (days: number) => new Customer(withTtl(days));
 
 const versionOf = ({ content }: Entry) => decodeHistory(content).version;
 
@@ -126,17 +135,30 @@ test('an erase empties the entry, whose version rises and whose expiry stays eve
   t.is(customer.periodsWith(row), 4);
 });
 
-test('a customer who is idle for longer than `history` needs no row once the horizon has passed it', (t) => {
-  const customer = new Customer();
-  const { row, state } = customer;
-  const { expiresAt } = row;
-  t.is(customer.periodsWith(row, expiresAt), (customer.periodsWith(row, expiresAt - 1) ?? 0) - 1);
-  t.is(customer.periodsWith(row, expiresAt), state.meters.length, 'all sealed periods are dropped by then');
+test('the entry lasts as long as its counter can', (t) => {
+  t.is(new Customer().row.expiresAt, NO_EXPIRY);
+  for (const { row, state } of [expiringIn(1), expiringIn(400)])
+    t.is(row.expiresAt, (deadAt(state) as number) + DAY);
+});
+
+test('a command that lets the counter outlive its entry rewrites the entry', (t) => {
+  const customer = expiringIn(400);
+  const expire = (expiry: Expiry) => customer.send(NOW, { ...add(0n), expiry }).row;
+  const { row } = customer;
+  t.is(expire({ type: 'in', time: 401 * DAY, keepsFirst: false }), row, 'the margin covers a day');
+  t.is(expire({ type: 'in', time: 402 * DAY, keepsFirst: false }).expiresAt, row.expiresAt + 2 * DAY);
+  t.is(expire({ type: 'never' }).expiresAt, NO_EXPIRY);
+  t.deepEqual([customer.periodsWith(customer.row), customer.periodsWith(row)], [10, null]);
+});
+
+test('a customer who has expired needs no row once the horizon has passed it', (t) => {
+  const customer = expiringIn(1);
+  const { expiresAt } = customer.row;
   customer.rows.rows.clear();
   customer.rows.horizon = expiresAt - 1;
   t.is(customer.periodsWith(null, expiresAt), null);
   customer.rows.horizon = expiresAt;
-  t.is(customer.periodsWith(null, expiresAt), state.meters.length);
+  t.is(customer.periodsWith(null, expiresAt), 0);
   t.like(customer.add(expiresAt + 9 * DAY).state, { total: 1n, sealed: undefined });
   t.is(customer.rows.rows.size, 0);
 });
@@ -144,7 +166,7 @@ test('a customer who is idle for longer than `history` needs no row once the hor
 test('after the clocks were far ahead, a new entry outlasts the horizon', (t) => {
   const customer = new Customer(withClosedDays(0, NOW));
   customer.rows.horizon = NOW + 1_000 * DAY;
-  customer.send(NOW, { type: 'restore', value: withClosedDays(10, NOW), overwrite: true });
+  customer.send(NOW, { type: 'restore', value: withTtl(1), overwrite: true });
   t.deepEqual([customer.periodsWith(customer.row), customer.periodsWith(null)], [10, null]);
 });
 

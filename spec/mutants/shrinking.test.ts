@@ -23,7 +23,7 @@ const MUTANTS: Record<Exclude<SimulationName, 'placement'>, string> = {
   resizes: 'a rejected resize is not stored',
   scripts: 'the net effect of scripts has only their last addition',
   policies: 'a replayed plan change is applied again',
-  usage: 'a purged history entry is waited for',
+  usage: 'the history entry of a counter that never expires is purged',
 };
 
 const TRIES = 40;

@@ -20,7 +20,7 @@ test(`${SEEDS.length} seeds: every reader gets the usage history that belongs to
   for (const kind of [
     ...['add', 'sum', 'erase', 'import'].map((type) => `${type} counted`),
     ...['read repeated', 'local read repeated', 'report snapshot', 'export snapshot'],
-    ...['local export complete', 'local export incomplete', 'skipped', 'rows purged'],
+    ...['local export complete', 'local export incomplete', 'skipped', 'rows purged', 'rows kept'],
   ])
     t.true((happened.get(kind) ?? 0) >= SEEDS.baseline / 20, kind);
 });

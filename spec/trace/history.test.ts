@@ -30,12 +30,11 @@ function imported(now: number): [CounterState, Entry] {
 }
 
 const [[first], [second, entry]] = [imported(20_000 * DAY), imported(20_001 * DAY)];
-const expiresAt = entry.expiresAt - 1;
-const early = {
+const expiringAt = (expiresAt: number) => ({
   ...second,
   sealed: second.sealed && { ...second.sealed, expiresAt },
   entries: withEntry(NO_ENTRIES, { ...entry, expiresAt }, false),
-};
+});
 
 const transitions: readonly (readonly [string, CounterState, CounterState, RegExp, version?: number])[] = [
   ['writes a history entry in a cluster of 2.0', zero, first, /needs cluster version/, OLDEST_VERSION],
@@ -46,7 +45,8 @@ const transitions: readonly (readonly [string, CounterState, CounterState, RegEx
     { ...second, sealed: first.sealed },
     /names the version/,
   ],
-  ['lets the entry expire before its periods', zero, early, /outlasts its periods/],
+  ['lets the entry expire before its periods', zero, expiringAt(20_002 * DAY), /outlasts its periods/],
+  ['lets the entry expire before its counter', zero, expiringAt(30_000 * DAY), /as long as its counter/],
 ];
 
 for (const [title, before, after, guard, version] of transitions) {

@@ -12,21 +12,23 @@ import { DAY, withClosedDays } from '../../counter/old-customer.ts';
 import { ask, serve } from './harness.ts';
 
 const NOW = Date.UTC(2030, 0, 20, 12);
-const POLICIES = 'policies: { api: { prefix: "api:", expire: never, history: 31, limit: 100/day } }';
 const RECORD = recordOf('api:acme', withClosedDays(10, NOW), '');
 const KEY = entryKey({ counter: RECORD.name, id: HISTORY_ID });
 const READS = ['/counter/api:acme/usage', '/counter/api:acme/details', '/dashboard/customers/api:acme'];
 
 /** A customer with ten closed days and an open one, whose history entry is no longer recent. */
-async function start(t: ExecutionContext) {
+async function start(t: ExecutionContext, expire = 'never') {
   const clock = { now: NOW };
   const cluster = TestCluster.led(['a', 'b', 'c'], { clock });
   const { port, service } = await serve(t, { cluster, node: 'a' });
-  service.policies = parsePolicies(POLICIES);
+  service.policies = parsePolicies(
+    `policies: { api: { prefix: "api:", expire: ${expire}, history: 31, limit: 100/day } }`,
+  );
   const send = (method: string, path: string, body = '') =>
     ask(port, method, path, { body, headers: { Accept: 'application/json' } });
   const importing = (record: object) => send('POST', '/import', JSON.stringify({ counters: [record] }));
-  t.like(await importing(RECORD), { status: 200 });
+  const value = { ...withClosedDays(10, NOW), ttl: { from: NOW, ends: NOW + DAY } };
+  t.like(await importing(expire === 'never' ? RECORD : recordOf(RECORD.name, value, '')), { status: 200 });
   for (let write = 0; write < 2; write += 1) {
     cluster.tick(30);
     t.like(await send('POST', '/counter/api:acme', '1'), { status: 200 });
@@ -74,16 +76,25 @@ test('a node without the entry shows no periods at all, but still admits writes 
   t.like(await send('GET', '/counter/api:acme/usage'), { status: 200 });
 });
 
-test('an idle customer loses no periods to clocks that were a year ahead', async (t) => {
-  const { send, passTimeAt } = await start(t);
-  for (const now of [NOW + 365 * DAY, NOW]) passTimeAt(now);
-  t.is(JSON.parse((await send('GET', '/counter/api:acme/usage')).text).periods.length, 11);
+for (const expire of ['never', '366d'])
+  test(`an idle customer loses no periods to clocks that were a year ahead, with expire: ${expire}`, async (t) => {
+    const { send, passTimeAt } = await start(t, expire);
+    for (const now of [NOW + 365 * DAY, NOW]) passTimeAt(now);
+    t.is(JSON.parse((await send('GET', '/counter/api:acme/usage')).text).periods.length, 11);
+  });
+
+test('a churned customer who never expires leaves nothing due for purging', async (t) => {
+  const { passTimeAt, rows } = await start(t);
+  const now = NOW + 3_650 * DAY;
+  passTimeAt(now);
+  t.deepEqual(
+    [...rows.values()].map(({ expiresAt }) => expiresAt > now),
+    [true],
+  );
 });
 
-test('an expired entry is purged once its counter no longer refers to it', async (t) => {
-  const { send, passTimeAt, rows } = await start(t);
+test('the entry of a customer who has expired is purged without another write', async (t) => {
+  const { passTimeAt, rows } = await start(t, '1h');
   passTimeAt(NOW + 365 * DAY);
-  t.like(await send('POST', '/counter/api:acme', '1'), { status: 200 });
-  passTimeAt(NOW + 366 * DAY);
-  t.false(rows.has(KEY));
+  t.is(rows.size, 0);
 });

@@ -3,10 +3,11 @@ import { isDeepStrictEqual } from 'node:util';
 import type { ApplyContext } from '../../../src/consensus/register/machine.ts';
 import { type Entry, recentEntry } from '../../../src/consensus/register/recent-entries.ts';
 import { VERSION_2_1 } from '../../../src/consensus/register/version.ts';
+import { NO_EXPIRY } from '../../../src/counter/accounts/credits.ts';
 import { droppedAt } from '../../../src/counter/limits/meters.ts';
 import { decodeHistory, HISTORY_ID } from '../../../src/counter/state/history-entry.ts';
 import { isReference, unsealed, withoutSealedPeriods } from '../../../src/counter/state/sealed.ts';
-import type { CounterState } from '../../../src/counter/state/state.ts';
+import { type CounterState, deadAt } from '../../../src/counter/state/state.ts';
 import { demand } from '../violation.ts';
 
 const versionOf = ({ content }: Entry) => decodeHistory(content).version;
@@ -55,6 +56,12 @@ export function checkHistoryEntry(
       'a state names the version of its history entry, which outlasts its periods',
       () =>
         `it names ${sealed.version} until ${sealed.expiresAt}, and the entry is ${versionOf(has)} until ${has.expiresAt}`,
+    );
+  if (isReference(sealed))
+    demand(
+      sealed.expiresAt === NO_EXPIRY || sealed.expiresAt >= (deadAt(after) ?? Infinity),
+      'a history entry lasts as long as its counter can',
+      () => `it expires at ${sealed.expiresAt}, and the counter at ${deadAt(after) ?? 'no time'}`,
     );
   // The checker doesn't know the entries of votes from before its traces began.
   const isKnown = (state: CounterState, entry: Entry | undefined) =>

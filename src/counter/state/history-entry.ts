@@ -15,12 +15,13 @@ import {
   recentEntry,
   withEntry,
 } from '../../consensus/register/recent-entries.ts';
+import { NO_EXPIRY } from '../accounts/credits.ts';
 import { HISTORY_HEAD, unlessMalformed } from '../entries/entry.ts';
 import {
   decodePeriods,
   type HistoryReference,
+  type InlinePeriods,
   isReference,
-  type NewlySealed,
   type SealedValue,
 } from './sealed.ts';
 
@@ -29,6 +30,9 @@ export const HISTORY_ID = 'p--'.padEnd(ID_LENGTH, '-');
 
 /** The head takes two bytes, and the version at most eight. */
 export const MAX_HISTORY_BYTES = MAX_ENTRY_BYTES - 10;
+
+/** How long a new entry outlasts its counter, so that a TTL that every write extends rewrites the entry at most once per day. */
+export const HISTORY_MARGIN_MS = 86_400_000;
 
 interface HistoryContent {
   readonly version: number;
@@ -80,18 +84,31 @@ export function withHistoryLoaded<S extends WithEntries>(
   const content = entry && unlessMalformed(decodeHistory, entry.content);
   if (content?.version === sealed.version)
     return { ...state, sealed: { dueAt: sealed.dueAt, encoded: content.encoded } };
-  // By the horizon, the last of its periods was dropped, and a node that has a later state may have purged the row.
+  // This state has ended by the horizon, and its row may be purged before its record is.
   return sealed.expiresAt <= horizon ? { ...state, sealed: undefined } : null;
 }
 
 /**
- * Makes the history entry hold `sealed`, and returns the reference to it. It writes nothing if the entry has that content already.
+ * Whether an entry with this expiry lasts as long as its counter can. If it expired with its periods instead, clocks that are briefly
+ * far ahead would purge the history of customers whose records stay.
  *
+ * @param deadAt From when the counter's record may be purged, as Unix time in milliseconds, or null for never.
+ */
+export function outlasts({ expiresAt }: Pick<Entry, 'expiresAt'>, deadAt: number | null): boolean {
+  return expiresAt >= Math.min(deadAt ?? Infinity, NO_EXPIRY);
+}
+
+/**
+ * Makes the history entry hold `sealed`, and returns the reference to it. It writes nothing if the entry has that content already,
+ * and lasts long enough.
+ *
+ * @param deadAt That of the new state. See `outlasts`.
  * @param current The counter's latest history entry, whether or not the state refers to it.
  */
 export function withHistoryStored(
   entries: RecentEntries,
-  sealed: NewlySealed | undefined,
+  sealed: InlinePeriods | undefined,
+  deadAt: number | null,
   current: Entry | null,
   { now, stored }: ApplyContext,
 ): { readonly entries: RecentEntries; readonly sealed: HistoryReference | undefined } {
@@ -102,11 +119,12 @@ export function withHistoryStored(
   // After the clocks were set back, the horizon can be in the future. An entry that expires by then may be missing on any node.
   const isLive = current !== null && current.expiresAt > stored.horizon;
   if (!isLive && sealed === undefined) return { entries, sealed };
-  if (isLive && before?.encoded === encoded)
+  if (isLive && before?.encoded === encoded && (sealed === undefined || outlasts(current, deadAt)))
     return { entries, sealed: referenceTo(before.version, current.expiresAt) };
   // The time keeps the versions apart when the previous row has been purged here, but not yet on every node.
   const version = Math.max(Math.floor(now), (before?.version ?? 0) + 1);
-  const expiresAt = Math.max(current?.expiresAt ?? 0, sealed?.keptUntil ?? 0, stored.horizon + 1);
+  const needed = sealed === undefined ? 0 : Math.min((deadAt ?? Infinity) + HISTORY_MARGIN_MS, NO_EXPIRY);
+  const expiresAt = Math.max(current?.expiresAt ?? 0, needed, stored.horizon + 1);
   const entry = { id: HISTORY_ID, expiresAt, content: encodeHistory({ version, encoded }) };
   return {
     entries: withEntry(entries, entry, recentEntry(entries, HISTORY_ID) !== null),

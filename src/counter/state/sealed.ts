@@ -21,16 +21,11 @@ export interface InlinePeriods {
 export interface HistoryReference extends Pick<InlinePeriods, 'dueAt'> {
   /** The entry repeats it. It rises with each change of the entry. */
   readonly version: number;
-  /** The entry's expiry, as Unix time in milliseconds. All of its periods are dropped by then. */
+  /** The entry's expiry, as Unix time in milliseconds. The state has ended by then, with all of its periods. */
   readonly expiresAt: number;
 }
 
 export type SealedPeriods = InlinePeriods | HistoryReference;
-
-export interface NewlySealed extends InlinePeriods {
-  /** When the last of them is dropped, as Unix time in milliseconds. */
-  readonly keptUntil: number;
-}
 
 export function isReference(sealed: SealedPeriods | undefined): sealed is HistoryReference {
   return sealed !== undefined && 'version' in sealed;
@@ -72,7 +67,7 @@ const writer = new ByteWriter();
 export function sealOldPeriods(
   { meters, holds }: Value,
   maxBytes: number,
-): { readonly meters: readonly Meter[]; readonly sealed: NewlySealed | undefined } {
+): { readonly meters: readonly Meter[]; readonly sealed: InlinePeriods | undefined } {
   if (meters.length < 2 || !meters.some(hasEnded)) return { meters, sealed: undefined };
   const ended = meters.filter(hasEnded);
   const { periods, encoded } = fitting(
@@ -80,10 +75,10 @@ export function sealOldPeriods(
     maxBytes,
   );
   if (periods.length === 0) return { meters, sealed: undefined };
-  const [old, drops] = [new Set(periods), periods.map(droppedAt)];
+  const old = new Set(periods);
   return {
     meters: meters.filter((one) => !old.has(one)),
-    sealed: { dueAt: Math.min(...drops), keptUntil: Math.max(...drops), encoded },
+    sealed: { dueAt: Math.min(...periods.map(droppedAt)), encoded },
   };
 }
 

@@ -61,7 +61,13 @@ import {
   withEndsUntil,
 } from '../value.ts';
 import { budgetsAt } from './budgets.ts';
-import { HISTORY_ID, MAX_HISTORY_BYTES, withHistoryLoaded, withHistoryStored } from './history-entry.ts';
+import {
+  HISTORY_ID,
+  MAX_HISTORY_BYTES,
+  outlasts,
+  withHistoryLoaded,
+  withHistoryStored,
+} from './history-entry.ts';
 import { ignoresSealed, isReference, type SealedValue, sealOldPeriods, unsealed } from './sealed.ts';
 
 /** The space that totals with more than MAX_OPERATION_DIGITS digits may take in a state. */
@@ -154,8 +160,10 @@ export function apply(state: CounterState, command: Command, context: ApplyConte
   // Periods that are still inline move to the history entry as soon as they can, even if the command doesn't need them.
   if (isReference(sealed) || (sealed !== undefined && !mayWriteHistory(state, context))) {
     const next = applyUnsealed(state, command, context);
+    // An assignment, a grant or a longer TTL can make the counter outlive its entry, which must then be rewritten.
+    const lasts = !isReference(sealed) || outlasts(sealed, deadAt(next));
     // Nothing else refers to `next` yet.
-    if (ignoresSealed(state, next, context.now)) return Object.assign(next, { sealed });
+    if (lasts && ignoresSealed(state, next, context.now)) return Object.assign(next, { sealed });
   }
   return applyToAllPeriods(state, command, context);
 }
@@ -187,8 +195,8 @@ function applyToAllPeriods(state: CounterState, command: Command, context: Apply
   );
   if (sealed === undefined && !isReference(state.sealed)) return next;
   const kept = mayWriteHistory(state, context)
-    ? withHistoryStored(entries, sealed, recentEntry(entries, HISTORY_ID) ?? row(), context)
-    : { entries, sealed: sealed && { dueAt: sealed.dueAt, encoded: sealed.encoded } };
+    ? withHistoryStored(entries, sealed, deadAt(next), recentEntry(entries, HISTORY_ID) ?? row(), context)
+    : { entries, sealed };
   return stateOf({ ...next, meters, sealed: kept.sealed }, origins, kept.entries, batches, assignment, era);
 }
 

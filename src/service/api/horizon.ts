@@ -6,8 +6,6 @@ import type { Snapshots, SurveyReply } from '../../consensus/sync/snapshots.ts';
 import { isUnfinished, unfinishedHold } from '../../counter/entries/entry.ts';
 import { groupOf } from '../../counter/holds/holds.ts';
 import { stateIn } from '../../counter/machine.ts';
-import { HISTORY_ID } from '../../counter/state/history-entry.ts';
-import { isReference } from '../../counter/state/sealed.ts';
 
 /** The minimum time between the surveys that let a node raise the horizon. It normally needs one per minute. */
 const HORIZON_RETRY_TICKS = ticks(500);
@@ -49,9 +47,6 @@ export class Horizon {
   /** Whether an expired row may be purged. If not, this starts the check that will allow it. */
   mayPurge(row: EntryRow): boolean {
     if (isUnfinished(row.content)) return this.#isObsolete(row);
-    // The clocks may be far ahead, so old periods are dropped only by a write, or together with their counter.
-    if (row.id === HISTORY_ID && isReference(stateIn(this.#engine.counters.chosen(row.counter)).sealed))
-      return false;
     if (row.expiresAt < this.#lowWaterMark && compareVotes(row.stamp, this.#checkedAt) <= 0) return true;
     this.#check();
     return false;

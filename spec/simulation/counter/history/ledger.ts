@@ -7,7 +7,7 @@
 import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../../src/base/limits.ts';
 import { EMPTY_LEDGER } from '../../../../src/counter/accounts/ledger.ts';
 import type { Meter } from '../../../../src/counter/limits/meters.ts';
-import { NOTHING, type Value } from '../../../../src/counter/value.ts';
+import { type Value, valueWith } from '../../../../src/counter/value.ts';
 import { Violation } from '../../violation.ts';
 import { hex } from '../policies/account.ts';
 import { HISTORY, HOURLY } from '../policies/policy.ts';
@@ -55,7 +55,7 @@ export class Ledger {
   }
 
   /** The value to import. Its last period ended more than an hour ago, so no add can go to any of them. */
-  newImport(now: number, history: number): Value {
+  newImport(now: number, history: number, expires: boolean): Value {
     const bit = this.nextBit();
     const last = now - (now % HOUR) - HOUR;
     const ends = Array.from(
@@ -75,7 +75,8 @@ export class Ledger {
         },
       }),
     );
-    return { ...NOTHING, total: bit, exists: true, meters };
+    const ttl = expires ? ({ from: now, ends: now + 1, kind: 'idle' } as const) : null;
+    return valueWith(bit, true, ttl, meters, null, undefined);
   }
 
   /** Checks the periods that `reader` has returned along with `total`. No clock has passed `now`. */

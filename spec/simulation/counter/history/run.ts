@@ -11,8 +11,9 @@ import type { Policy } from '../../../../src/counter/limits/policy.ts';
 import { usageOf } from '../../../../src/counter/limits/usage.ts';
 import { COUNTER_MACHINE, stateIn } from '../../../../src/counter/machine.ts';
 import { ERASE } from '../../../../src/counter/ops/erase.ts';
-import { HISTORY_ID } from '../../../../src/counter/state/history-entry.ts';
-import type { CounterState, CounterTypes } from '../../../../src/counter/state/state.ts';
+import { HISTORY_ID, HISTORY_MARGIN_MS } from '../../../../src/counter/state/history-entry.ts';
+import { isReference } from '../../../../src/counter/state/sealed.ts';
+import { type CounterState, type CounterTypes, deadAt } from '../../../../src/counter/state/state.ts';
 import { visibleValue } from '../../../../src/counter/value.ts';
 import type { CounterDone } from '../../../../src/service/api/replies.ts';
 import { backupOf, statesUnder } from '../../../../src/service/backup/export.ts';
@@ -51,6 +52,7 @@ class CountingHistory extends History<CounterTypes> {
 class Clients {
   readonly #ledgers: ReadonlyMap<string, Ledger>;
   readonly #policy: Policy;
+  readonly #expires: boolean;
   readonly #world: CounterWorld;
   readonly #cluster: CounterCluster;
   readonly #clock: Clock;
@@ -64,6 +66,7 @@ class Clients {
     this.#ledgers = new Map(counters.map((name) => [name, new Ledger(name)]));
     const terms = { cycle: HOURLY, sizes: [64], overages: [0], lowersBy: null, credits: null };
     this.#policy = policyOf({ name: 'api', mode: 'enforce', hasDefault: true, expires, ...terms });
+    this.#expires = expires;
     this.#world = world;
     this.#cluster = cluster;
     this.#clock = clock;
@@ -106,7 +109,7 @@ class Clients {
     if (request.type === 'sum') core.increment(counter, ledger.nextBit(), done);
     else if (request.type === 'erase') core.apply(counter, ERASE, done);
     else if (request.type === 'import') {
-      const value = ledger.newImport(this.#clock.now, request.history);
+      const value = ledger.newImport(this.#clock.now, request.history, this.#expires);
       core.apply(counter, { type: 'restore', value, overwrite: true }, done);
     } else {
       const add = ledger.newAdd(this.#clock.now);
@@ -187,7 +190,7 @@ function run(plan: HistoryPlan, { log, tracing }: Observer = {}): Report {
   return { seed, nodes: nodes.length, events: agenda.events, counts, convergedIn, virtualMs: agenda.now };
 }
 
-/** Leaves the customers idle until their history expires. Reads must still work, and the next write must get the rows purged. */
+/** Leaves the customers idle until their history expires. Reads must work before and after that, and so must the next write. */
 function letHistoryExpire(
   { nodes, counters }: HistoryPlan,
   world: CounterWorld,
@@ -210,15 +213,25 @@ function letHistoryExpire(
     eventually('reads', () => missing.size === 0);
   };
   readEverywhere();
-  clock.leap((HISTORY + 3) * HOUR);
-  const hasRows = ({ disk }: CounterHost) => disk.entries.values().some(({ id }) => id === HISTORY_ID);
-  if ([...cluster.hosts].some(hasRows)) world.history.count('rows purged');
+  clock.leap((HISTORY + 3) * HOUR + HISTORY_MARGIN_MS);
+  const rowsOf = ({ disk }: CounterHost) => [...disk.entries.values()].filter(({ id }) => id === HISTORY_ID);
+  const hasExpiredRows = () =>
+    [...cluster.hosts].flatMap(rowsOf).some(({ expiresAt }) => expiresAt <= clock.now);
+  if (hasExpiredRows()) world.history.count('rows purged');
+  eventually('purged', () => !hasExpiredRows());
+  for (const host of cluster.hosts)
+    for (const counter of counters) {
+      const state = stateIn(host.disk.counters.get(counter)?.chosen);
+      if (!isReference(state.sealed) || deadAt(state) !== null) continue;
+      if (!rowsOf(host).some((row) => row.counter === counter))
+        throw new Violation('kept', `${host.node} has purged the history of ${counter}, which never expires`);
+      world.history.count('rows kept');
+    }
   readEverywhere();
   const counted = () => world.history.eventCounts.get('add counted') ?? 0;
   const expected = counted() + counters.length;
   for (const counter of counters)
     clients.send({ kind: 'request', type: 'add', node: nodes[0] as NodeId, counter });
   eventually('writes', () => counted() >= expected);
-  eventually('purged', () => ![...cluster.hosts].some(hasRows));
   readEverywhere();
 }
