@@ -2,7 +2,9 @@
  * The contracts that the files in ops/ implement. A kind is the only source of facts about its operations, and no member
  * has a default, so the compiler demands each of them from a new kind.
  */
+
 import type { ByteReader, ByteWriter } from '../base/bytes.ts';
+import type { ClusterVersion } from '../consensus/register/version.ts';
 import type { Change } from './entries/change.ts';
 import type { Content, Key } from './entries/entry.ts';
 import type { Bounds } from './limits/bounds.ts';
@@ -112,6 +114,7 @@ export interface EntryInput {
   readonly content: Content | null;
   /** The first of TAGS_PER_OPERATION tags that no other operation uses. */
   readonly tag: number;
+  readonly version: ClusterVersion;
 }
 
 export interface EntryOutcome {

@@ -224,3 +224,28 @@ testBothPaths('later holds do not prolong the wait of a stored rejection', async
     t.regex(problem.detail, NEW_KEY);
   }
 });
+
+for (const [field, bound, code] of [
+  ['limit', '1/1h', 'quota-exceeded'],
+  ['max', '1', 'out-of-bounds'],
+] as const)
+  for (const ending of ['expires', 'is committed'])
+    testBothPaths(
+      `under a ${field}, the replay of ?all counts down to the expiry of a hold that ${ending}`,
+      async (t, { json, clock }) => {
+        const all = JSON.stringify({ counters: [{ name: 'c', amount: 1, [field]: bound }] });
+        const attempt = async () => {
+          const { headers } = await json('POST /counters?all', all, KEY);
+          t.is(headers['quorate-error'], code);
+          return headers['retry-after'];
+        };
+        await json(`PUT /counter/c/holds/a?${field}=${bound}&ttl=6s`, '1');
+        const seconds = Number(await attempt());
+        t.true(seconds === 6 || seconds === 7);
+        if (ending === 'is committed') await json('POST /counter/c/holds/a/commit');
+        clock.now += 2_000;
+        t.is(await attempt(), `${seconds - 2}`);
+        clock.now += 5_000;
+        t.is(await attempt(), undefined);
+      },
+    );

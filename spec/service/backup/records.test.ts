@@ -16,6 +16,7 @@ import {
   MAX_STORED_METERS,
   MAX_TIME_MS,
 } from '../../../src/base/limits.ts';
+import { VERSION_2_1 } from '../../../src/consensus/register/version.ts';
 import { type Content, decodeContent, encodeContent, type Key } from '../../../src/counter/entries/entry.ts';
 import { held, heldIn } from '../../../src/counter/holds/hold-groups.ts';
 import { MODES } from '../../../src/counter/limits/bounds.ts';
@@ -109,6 +110,7 @@ const anyCounter = fc.array(anyStep, { minLength: 1, maxLength: 12 }).map((steps
       key: KEY,
       content,
       keyTime: 0,
+      version: VERSION_2_1,
       tag: 1 + 4 * at,
     });
     value = result.value;
@@ -196,6 +198,7 @@ test('an edited record is either rejected, or yields only states and entries tha
                 key: KEY,
                 content,
                 keyTime: 0,
+                version: VERSION_2_1,
                 tag: 1_000,
               }).result.value,
             );
@@ -215,7 +218,7 @@ test("releasing a hold that exceeds its group's totals creates no capacity", (t)
   const { result } = applyEntryOperation(
     value,
     { type: 'void-hold', isAbort: false },
-    { now: 0, key: KEY, content, keyTime: 0, tag: 2 },
+    { now: 0, key: KEY, content, keyTime: 0, tag: 2, version: VERSION_2_1 },
   );
   t.like(result.value.holds?.groups, [{ count: 1, up: 0n }]);
   t.is(heldIn(result.value.holds, 9), 0n);

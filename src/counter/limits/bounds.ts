@@ -183,6 +183,17 @@ export function admit(
   };
 }
 
+/**
+ * When `amount` fits if all holds expire, or Infinity if there are none or it never does. They may count far less than they reserve,
+ * so a client must not wait for the end of a month because of them.
+ */
+export function releasedAt(amount: bigint, bounds: Bounds, value: Value, now: number): number {
+  const ends = withoutUnfinished(value).holds?.groups.at(-1)?.ends;
+  if (ends === undefined) return Infinity;
+  const without = admit({ ...value, holds: null }, amount, bounds, now);
+  return without.type === 'admitted' ? ends : Math.max(ends, without.retryAt ?? Infinity);
+}
+
 /** Whether `amount` was rejected only because of unfinished holds. */
 export function isContention(
   { type, value }: Rejected,

@@ -1,4 +1,5 @@
 import { MAX_HOLD_TTL_MS, MAX_KEY_BYTES } from '../../base/limits.ts';
+import { VERSION_2_1 } from '../../consensus/register/version.ts';
 import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entries/entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../holds/hold-groups.ts';
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds/holds.ts';
@@ -13,6 +14,7 @@ import {
   heldMeters,
   isContention,
   NO_EXEMPTIONS,
+  releasedAt,
   succeededWithin,
   ttlAfter,
   UNBOUNDED,
@@ -129,15 +131,30 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
   return { result: reported(result, placed), write: placed, keepUntil };
 }
 
-function decline(result: Rejected, operation: PlaceHold, { key: { digest }, now }: EntryInput): EntryOutcome {
+function decline(result: Rejected, operation: PlaceHold, input: EntryInput): EntryOutcome {
+  const {
+    key: { digest },
+    now,
+  } = input;
   const { amount, scope } = operation;
   // Contention is stored like an abort, so that a retry doesn't blame a limit.
   const isAborted =
     result.type === 'plan unknown' || (scope === 'internal' && isContention(result, amount, operation, now));
   const decision = isAborted
     ? rejectedHold(digest)
-    : { ...rejectedHold(digest), amount, ends: result.retryAt ?? 0 };
+    : { ...rejectedHold(digest), amount, ends: endOfWait(result, operation, input) };
   return { result: reported(result, decision), write: scope === 'single' ? undefined : decision };
+}
+
+/** The time to which a replay counts down, or 0. The holds that are in the way may be gone by then, so their expiry is stored too. */
+function endOfWait(
+  { type, value, retryAt }: Rejected,
+  operation: PlaceHold,
+  { now, version }: EntryInput,
+): number {
+  if (type !== 'out of bounds' || version < VERSION_2_1) return retryAt ?? 0;
+  const earliest = Math.min(retryAt ?? Infinity, releasedAt(operation.amount, operation, value, now));
+  return earliest === Infinity ? 0 : earliest;
 }
 
 /** An ID is admitted once. A retry succeeds only while the hold is live. */

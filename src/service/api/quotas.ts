@@ -11,6 +11,7 @@ import {
   boundsAt,
   fitsNoWindow,
   isContention,
+  releasedAt,
   roomBelow,
   roomUnder,
 } from '../../counter/limits/bounds.ts';
@@ -190,17 +191,6 @@ function isQuotaExceeded(charge: Charge, result: Rejected, now: number): boolean
   const { value, retryAt } = result;
   const resetsAt = fitsNoWindow(amountOf(charge, value), charge, value, now) ? null : retryAt;
   return byUntil(resetsAt, charge, result, now) !== null;
-}
-
-/**
- * When `amount` fits if all holds expire, or Infinity if there are none or it never does. They may count far less than they reserve,
- * so a client must not wait for the end of a month because of them.
- */
-function releasedAt(amount: bigint, bounds: Bounds, value: Value, now: number): number {
-  const ends = withoutUnfinished(value).holds?.groups.at(-1)?.ends;
-  if (ends === undefined) return Infinity;
-  const without = admit({ ...value, holds: null }, amount, bounds, now);
-  return without.type === 'admitted' ? ends : Math.max(ends, without.retryAt ?? Infinity);
 }
 
 /** `retryAt`, or the assignment's next `until` if that is earlier. Without `retryAt`, something that follows must be able to admit the charge. */

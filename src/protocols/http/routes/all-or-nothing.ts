@@ -17,6 +17,7 @@ import type {
 import { holdKey, type KeyName, plainKey } from '../../../service/api/keys.ts';
 import { isReplay, promisedOutcome } from '../../../service/api/outcome.ts';
 import { planUnknown } from '../../../service/api/policies.ts';
+import { retryTimeOf, secondsToWait } from '../../../service/api/quotas.ts';
 import { authorize } from '../authorization.ts';
 import { invalid, within } from '../errors.ts';
 import type { Arguments } from '../query.ts';
@@ -184,12 +185,20 @@ function declinedResponse(cause: PartResult, key: string): HttpResponse {
   const current = result.type === 'out of bounds' ? admit(result.value, part.amount, part, time) : result;
   const isExplained = current.type !== 'admitted' && current.type !== 'plan unknown';
   const explained = isExplained ? { ...result, type: current.type } : result;
-  const response = rejectionResponse(part.name, part, explained, cause);
-  if (!isReplay) return isExplained ? response : rejectedEarlier(response, key, false);
-  // Nor does it have the expiry of the holds that were in its way. With the current ones, the wait might never end.
-  const { 'Retry-After': _, ...headers } = response.headers;
-  const waitsForHolds = result.type === 'out of bounds' && result.retryAt === null;
-  return rejectedEarlier(waitsForHolds ? { ...response, headers } : response, key, isExplained);
+  if (!isReplay || result.type !== 'out of bounds') {
+    const response = rejectionResponse(part.name, part, explained, cause);
+    return isExplained && !isReplay ? response : rejectedEarlier(response, key, isExplained);
+  }
+  // The stored time may be the expiry of holds, which doesn't make a bound a quota that resets.
+  const mayReset = part.limits.length > 0 || part.expiry !== null;
+  const resetsAt = isExplained ? current.retryAt : mayReset ? result.retryAt : null;
+  const response = rejectionResponse(part.name, part, { ...explained, retryAt: resetsAt }, cause);
+  // The wait comes from the stored time, because with the current holds and windows, it might never end.
+  const isWaiting = isExplained && result.retryAt !== null;
+  const seconds = isWaiting ? secondsToWait(retryTimeOf(part, result, time), cause) : null;
+  const { 'Retry-After': _, ...others } = response.headers;
+  const headers = seconds === null ? others : { ...others, 'Retry-After': `${seconds}` };
+  return rejectedEarlier({ ...response, headers }, key, isExplained);
 }
 
 /** Says which counter caused the error. */
