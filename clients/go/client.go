@@ -54,8 +54,8 @@ type Config struct {
 	// AttemptTimeout is how long to wait for one node. It doubles after each attempt that times out. The default is
 	// 2 seconds.
 	AttemptTimeout time.Duration
-	// OnCommitFailed gets each commit of a job that the client gives up. It may be called concurrently, and must not
-	// call [Client.Close]. By default, it logs the commit with the log package.
+	// OnCommitFailed gets each [FailedCommit] once. It may be called concurrently, and must not call [Client.Close]. By
+	// default, it logs the commit with the log package.
 	OnCommitFailed func(FailedCommit, error)
 }
 
@@ -127,7 +127,8 @@ func New(config Config) (*Client, error) {
 	}
 	if config.OnCommitFailed == nil {
 		config.OnCommitFailed = func(commit FailedCommit, err error) {
-			log.Printf("quorate: gave up on committing %d to the hold %q on %q: %v", commit.Amount, commit.ID, commit.Name, err)
+			log.Printf("quorate: could not commit %d to the hold %q on %q; repeat it with force by %s: %v",
+				commit.Amount, commit.ID, commit.Name, commit.RepeatBy.UTC().Format(time.RFC3339), err)
 		}
 	}
 	c := &Client{
@@ -166,17 +167,21 @@ func checkNodes(nodes []string) ([]string, error) {
 
 // Close stops new jobs, waits for the running ones and for their commits, and closes the idle connections.
 //
-// If ctx ends first, Close passes the commits that are still being retried to [Config.OnCommitFailed], and returns the
-// context's error. The commits of jobs that end even later go there too.
+// It waits until ctx ends, but at least for [Config.Timeout], because the signal that starts a shutdown has often
+// canceled ctx already. If that isn't enough, Close passes the commits that are still being retried to
+// [Config.OnCommitFailed], and returns the context's error. The commits of jobs that end even later go there too.
 func (c *Client) Close(ctx context.Context) error {
 	defer c.transport.CloseIdleConnections()
-	done := make(chan struct{})
-	defer close(done)
+	closing, done := context.WithCancel(context.Background())
+	defer done()
 	go func() {
+		if !sleep(closing, c.config.Timeout) {
+			return
+		}
 		select {
 		case <-ctx.Done():
 			c.update(c.abandon)
-		case <-done:
+		case <-closing.Done():
 		}
 	}()
 

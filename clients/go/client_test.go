@@ -208,6 +208,7 @@ func TestAJobIsBilledAfterACancellationOrAPanic(t *testing.T) {
 		cancel()
 		return ctx.Err()
 	}), context.Canceled)
+	c.update(func() { equal(t, "0", c.settling) }) // The process may exit now.
 	func() {
 		defer func() { equal(t, "bug", recover()) }()
 		_ = c.WithHold(background, name, 1000, nil, func(_ context.Context, job *Job) error {
@@ -253,7 +254,11 @@ func TestCloseReportsTheCommitsThatItGivesUp(t *testing.T) {
 		cancel()
 		return respond(w, http.StatusServiceUnavailable, "unavailable")
 	})
-	is(t, c.WithHold(ctx, name, 10, nil, func(_ context.Context, job *Job) error { return job.Report(7) }), nil)
+	is(t, c.WithHold(background, name, 10, nil, func(_ context.Context, job *Job) error {
+		c.config.Timeout = 100 * time.Millisecond
+		return job.Report(7)
+	}), nil)
+	<-ctx.Done()
 
 	c.update(func() { c.jobs += maxJobs - 1 })
 	is(t, c.WithHold(background, name, 1, nil, nil), ErrNotCounted)
@@ -262,6 +267,99 @@ func TestCloseReportsTheCommitsThatItGivesUp(t *testing.T) {
 	is(t, c.Close(ctx), context.Canceled)
 	must(direct.Commit(background, failed[0].Name, failed[0].ID, failed[0].Amount, &CommitOptions{Force: true}))
 	equal(t, "1 7+0", len(failed), state(direct, name))
+}
+
+func TestCloseDeliversCommitsEvenIfItsContextHasEnded(t *testing.T) {
+	direct, name := connect(t)
+	var commits atomic.Int32
+	c := through(t, Config{}, func(w http.ResponseWriter, r *http.Request, _ http.Handler) bool {
+		return strings.HasSuffix(r.URL.Path, "/commit") && commits.Add(1) < 3 &&
+			respond(w, http.StatusServiceUnavailable, "unavailable")
+	})
+	options := named(name, "9/1d")
+	options.ChargeOnSuccess = true
+	equal(t, "[200]", statuses(t, c, options, "/200"))
+	ctx, cancel := context.WithCancel(background)
+	cancel()
+	is(t, c.Close(ctx), nil)
+	equal(t, "1+0", state(direct, name))
+}
+
+func TestAFailingCommitIsReportedWhileItCanBeRepeatedAndIsStillRetried(t *testing.T) {
+	direct, name := connect(t)
+	var failed []FailedCommit
+	var isReported atomic.Bool
+	config := Config{OnCommitFailed: func(commit FailedCommit, _ error) {
+		failed = append(failed, commit)
+		isReported.Store(true)
+	}}
+	c := through(t, config, func(w http.ResponseWriter, r *http.Request, _ http.Handler) bool {
+		return strings.HasSuffix(r.URL.Path, "/commit") && !isReported.Load() &&
+			respond(w, http.StatusUnauthorized, "token-needed")
+	})
+	is(t, c.WithHold(background, name, 10, nil, func(_ context.Context, job *Job) error {
+		job.expiresAt = job.expiresAt.Add(-16 * time.Minute)
+		return nil
+	}), nil)
+	equal(t, "1 45m0s 10+0", len(failed), time.Until(failed[0].RepeatBy).Round(5*time.Minute), state(direct, name))
+}
+
+// frozen returns the URL of a server that never responds. It calls onRequest for each request.
+func frozen(t *testing.T, onRequest func()) string {
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		onRequest()
+		<-r.Context().Done()
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestCallsLeaveAFrozenNodeEvenIfTheirCallersCancelFirst(t *testing.T) {
+	direct, name := connect(t)
+	ctx, cancel := context.WithCancel(background)
+	var requests atomic.Int32
+	node := frozen(t, func() {
+		requests.Add(1)
+		time.AfterFunc(100*time.Millisecond, cancel)
+	})
+	c := must(New(Config{Nodes: []string{node, direct.config.Nodes[0]}, Timeout: patience}))
+	c.current.Store(0)
+	_, err := c.Value(ctx, name)
+	is(t, err, context.Canceled)
+	equal(t, "false", c.isDown.Load())
+	must(c.Value(background, name))
+	equal(t, "1", requests.Load())
+}
+
+func TestNeitherACallersDeadlineNorATLSFailureIsAnOutage(t *testing.T) {
+	direct, name := connect(t)
+	untrusted := httptest.NewUnstartedServer(nil)
+	untrusted.Config.ErrorLog = log.New(io.Discard, "", 0)
+	untrusted.StartTLS()
+	defer untrusted.Close()
+	const short, enough = 50 * time.Millisecond, time.Second
+	silent := frozen(t, func() {})
+	for _, one := range []struct {
+		nodes             []string
+		timeout, deadline time.Duration
+		isOutage          bool
+	}{
+		{[]string{silent}, short, patience, true},
+		{[]string{silent}, patience, short, false},
+		{[]string{deadNode, silent}, patience, short, false},
+		{[]string{deadNode}, patience, enough, true},
+		{[]string{untrusted.URL}, enough, patience, false},
+		{[]string{strings.Replace(direct.config.Nodes[0], "http", "https", 1)}, enough, patience, false},
+	} {
+		c := must(New(Config{Nodes: one.nodes, Timeout: one.timeout}))
+		c.current.Store(0)
+		ctx, cancel := context.WithTimeout(background, one.deadline)
+		if _, err := c.Enforce(ctx, name, 1, nil); errors.Is(err, ErrOutage) != one.isOutage {
+			t.Errorf("got %v for %v", err, one)
+		}
+		cancel()
+	}
 }
 
 // statuses sends requests through the middleware, to a handler that responds with the status in the path.
@@ -309,6 +407,23 @@ func TestTheMiddlewareChargesOnlySuccesses(t *testing.T) {
 	equal(t, "[404 500 201 200]", statuses(t, c, options, "/404", "/500", "/panics", "/201", "/silent"))
 	is(t, c.Close(background), nil)
 	equal(t, "2+0", state(c, name))
+}
+
+// Otherwise a caller could get work for free by hanging up.
+func TestAfterAHangUpTheMiddlewareChargesUnlessTheHandlerFails(t *testing.T) {
+	c, name := connect(t)
+	options := named(name, "9/1d")
+	options.ChargeOnSuccess = true
+	for _, fails := range []bool{false, true} {
+		ctx, hangUp := context.WithCancel(background)
+		c.Middleware(options)(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if hangUp(); fails {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil).WithContext(ctx))
+	}
+	is(t, c.Close(background), nil)
+	equal(t, "1+0", state(c, name))
 }
 
 func TestOnlyAnOutageFailsOpen(t *testing.T) {

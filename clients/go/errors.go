@@ -20,11 +20,13 @@ var (
 	// ErrHoldEnded means that the hold is no longer live, and [Error.HoldStatus] says why. A new hold needs a new ID.
 	ErrHoldEnded = errors.New("the hold has ended")
 	// ErrUnknown means that the write is applied once or not at all, possibly later. Repeat it with [Error.Key].
+	// If the repeat of a hold or a grant is rejected, the first call may still be applied, so void or revoke that ID.
 	ErrUnknown = errors.New("the outcome is unknown")
 )
 
 // ErrOutage matches a read or a write that failed because the cluster is unreachable, is overloaded or has no majority.
-// It says nothing about whether a write was counted.
+// It says nothing about whether a write was counted. A TLS failure is not an outage. Neither is a call that the caller's
+// context has ended, unless that was a deadline, and every node had failed before it.
 var ErrOutage = errors.New("the cluster is unavailable")
 
 // Error is the error of every failed call. Get it with [errors.As].

@@ -15,17 +15,24 @@ const (
 	maxJobs = 10_000
 	// With more jobs than maxJobsForVoids, a void isn't retried, so that it can't take a commit's room. Its hold expires.
 	maxJobsForVoids = 1_000
-	// settleTime is how long a commit is retried, and how long the cluster remembers a job's hold.
+	// settleTime is how long a commit is retried.
 	settleTime = time.Hour
+	// retention is how long the cluster remembers a job's hold after its expiry.
+	retention = time.Hour
 	// In an outage, the pauses between retries grow with the number of jobs, to keep their rate near retriesPerSecond.
 	retriesPerSecond = 500
+	// repeatTime is how long before the end of its hold's retention a failing commit is reported, so that it can still be
+	// repeated.
+	repeatTime = 45 * time.Minute
 )
 
-// A FailedCommit is one that the client has given up. It may have been counted, but [Client.Commit] with Force never
-// counts it twice. That works until an hour after the hold's expiry.
+// A FailedCommit is one that the client has given up, or that is still failing 15 minutes after its hold has expired.
+// It may have been counted, or may still be, but [Client.Commit] with Force never counts it twice.
 type FailedCommit struct {
 	Name, ID string
 	Amount   int64
+	// RepeatBy is the deadline for repeating the commit. After it, the cluster may have forgotten the hold.
+	RepeatBy time.Time
 }
 
 // JobOptions are the options of [Client.WithHold].
@@ -44,7 +51,9 @@ type Job struct {
 	// stopExtending is nil until the hold is placed.
 	stopExtending context.CancelFunc
 
-	mu        sync.Mutex
+	mu sync.Mutex
+	// expiresAt counts from when the request was sent, so the hold lasts at least until then.
+	expiresAt time.Time
 	used      int64
 	hasReport bool
 	hasEnded  bool
@@ -82,9 +91,10 @@ func (j *Job) Report(amount int64) error {
 // The last [Job.Report] is counted, even if work fails, panics or is canceled, and even beyond the hold and the limits,
 // because the work is done. Without a report, the whole amount is counted if work returns nil, and otherwise nothing.
 //
-// The client extends the hold while work runs. If the cluster is unavailable at the end, WithHold returns after the
-// client's timeout, or once ctx has ended, and the client keeps retrying in the background for an hour. Call
-// [Client.Close] before the process exits. If the process dies, the hold expires, and nothing is counted.
+// The client extends the hold while work runs. WithHold then waits for the commit, even if ctx has ended, because the
+// process may be about to exit. If the cluster is unavailable, it returns after the client's timeout, and the client
+// keeps retrying in the background for an hour. Call [Client.Close] before the process exits. If the process dies, the
+// hold expires, and nothing is counted.
 func (c *Client) WithHold(
 	ctx context.Context, name string, amount int64, options *JobOptions, work func(context.Context, *Job) error,
 ) error {
@@ -99,7 +109,7 @@ func (c *Client) WithHold(
 	hasSucceeded := false
 	defer func() {
 		settled := job.end(hasSucceeded)
-		ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), c.config.Timeout)
 		defer cancel()
 		select {
 		case <-settled:
@@ -128,7 +138,7 @@ func (c *Client) startJob(ctx context.Context, name string, amount int64, ttl ti
 		c.update(func() { c.jobs-- })
 		return nil, err
 	}
-	job.header = rateLimitHeader(header)
+	job.header, job.expiresAt = rateLimitHeader(header), sentAt.Add(ttl)
 	extending, stop := context.WithCancel(c.background)
 	job.stopExtending = stop
 	go job.keepLive(extending, ttl, sentAt)
@@ -155,8 +165,14 @@ func (j *Job) keepLive(ctx context.Context, ttl time.Duration, sentAt time.Time)
 	r.attemptTimeout = ttl / 6 // An extension must get past a frozen node before the hold expires.
 	for sleep(ctx, time.Until(sentAt.Add(ttl/3))) {
 		sentAt = time.Now()
-		if _, err := fetch[Hold](ctx, j.client, r); errors.Is(err, ErrHoldEnded) {
+		_, err := fetch[Hold](ctx, j.client, r)
+		if errors.Is(err, ErrHoldEnded) {
 			return
+		}
+		if err == nil {
+			j.mu.Lock()
+			j.expiresAt = sentAt.Add(ttl)
+			j.mu.Unlock()
 		}
 	}
 }
@@ -168,7 +184,7 @@ func (j *Job) end(hasSucceeded bool) <-chan struct{} {
 	if hasSucceeded && !j.hasReport {
 		j.used = j.amount
 	}
-	used := j.used
+	commit := FailedCommit{Name: j.name, ID: j.id, Amount: j.used, RepeatBy: j.expiresAt.Add(retention)}
 	j.mu.Unlock()
 	if j.stopExtending != nil {
 		j.stopExtending()
@@ -179,14 +195,14 @@ func (j *Job) end(hasSucceeded bool) <-chan struct{} {
 	go func() {
 		defer close(settled)
 		defer c.update(func() { c.jobs--; c.settling-- })
-		if err := j.settle(used); err != nil && used != 0 {
-			c.config.OnCommitFailed(FailedCommit{Name: j.name, ID: j.id, Amount: used}, err)
-		}
+		j.settle(commit)
 	}()
 	return settled
 }
 
-func (j *Job) settle(used int64) error {
+// settle commits the amount, or voids the hold if that is 0. It reports a failed commit once.
+func (j *Job) settle(commit FailedCommit) {
+	used, isReported := commit.Amount, false
 	c, r := j.client, forJob(commitRequest(j.name, j.id, used, true))
 	if used == 0 {
 		r = forJob(holdRequest(http.MethodDelete, nil, j.name, j.id))
@@ -199,8 +215,13 @@ func (j *Job) settle(used int64) error {
 		jobs := c.jobs
 		c.mu.Unlock()
 		pause := scaled(time.Second, (0.5+randomFraction())*(1+float64(jobs)/retriesPerSecond))
-		if !errors.Is(err, ErrUnknown) || (used == 0 && jobs > maxJobsForVoids) || !sleep(ctx, pause) {
-			return err
+		isOver := !errors.Is(err, ErrUnknown) || (used == 0 && jobs > maxJobsForVoids) || !sleep(ctx, pause)
+		if err != nil && used != 0 && !isReported && (isOver || time.Until(commit.RepeatBy) <= repeatTime) {
+			isReported = true
+			c.config.OnCommitFailed(commit, err)
+		}
+		if isOver {
+			return
 		}
 		r.isSingleShot = true
 	}
@@ -209,6 +230,6 @@ func (j *Job) settle(used int64) error {
 // forJob shortens a hold's retention. Each hold is a row on every node, so a job's is kept only for as long as its
 // commit is retried.
 func forJob(r request) request {
-	r.header.Set("Idempotency-TTL", milliseconds(settleTime))
+	r.header.Set("Idempotency-TTL", milliseconds(retention))
 	return r
 }

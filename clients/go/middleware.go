@@ -55,10 +55,11 @@ type MiddlewareOptions struct {
 	// Bounds are the limits or the rate, for counters without a policy.
 	Bounds Bounds
 	// ChargeOnSuccess holds the cost, and charges it only if the response's status is below 400. Otherwise the cost is
-	// charged up front, which takes one write instead of two, but stays if the handler fails.
+	// charged up front, which takes one write instead of two, but stays if the handler fails. A handler that writes
+	// nothing has the status 200, even if its caller has hung up, so write an error status if it abandons its work.
 	ChargeOnSuccess bool
 	// FailOpen admits requests during an outage, without billing them. Otherwise they get a 503. Nothing else fails
-	// open: an invalid token or a name without a policy gets a 500.
+	// open: an invalid token, a TLS failure or a name without a policy gets a 500.
 	FailOpen bool
 	// OnError gets the error for each request that couldn't be checked. By default, it logs it with the log package.
 	OnError func(*http.Request, error)

@@ -5,12 +5,14 @@ package quorate
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"strconv"
@@ -27,6 +29,8 @@ const (
 	maxResponseBytes = 16 << 20
 	// maxSDKWait is the longest Retry-After that the SDKs of OpenAI and Anthropic wait for.
 	maxSDKWait = time.Minute
+	// slowAttempt is how long a canceled attempt must have waited for later calls to start at another node.
+	slowAttempt = 50 * time.Millisecond
 )
 
 // A request is what each attempt sends, and what the client needs to know to judge the responses.
@@ -71,6 +75,8 @@ type call struct {
 	inDoubt         bool
 	isMisconfigured bool
 	last            *retry
+	// failures counts the attempts that failed without being cut short.
+	failures int
 }
 
 // send tries one node after another until the outcome is known or time is up. It decodes a 200 into result, and returns
@@ -92,7 +98,7 @@ func (c *Client) send(parent context.Context, r request, result any) (http.Heade
 	}
 	ctx, cancel := context.WithTimeout(parent, lowered(c.config.Timeout, r.timeout))
 	defer cancel()
-	if isDecided, err := c.attempts(ctx, k); isDecided {
+	if isDecided, err := c.attempts(parent, ctx, k); isDecided {
 		c.isDown.Store(false)
 		if err != nil {
 			return nil, err
@@ -101,22 +107,34 @@ func (c *Client) send(parent context.Context, r request, result any) (http.Heade
 	}
 
 	var err *Error
+	cause := endOf(parent)
 	switch {
 	case k.last != nil:
 		err = k.undecided(k.last.code, "gave up; last attempt: "+k.last.reason)
-	case parent.Err() != nil:
-		err = k.undecided("no-response", parent.Err().Error())
+	case cause != nil:
+		err = k.undecided("no-response", cause.Error())
 	default:
 		err = k.undecided("too-many-calls", "timed out behind other calls")
 	}
-	err.cause = parent.Err()
-	// A caller that hangs up proves nothing about the cluster, and could otherwise make its own request fail open.
-	err.isOutage = !errors.Is(err.cause, context.Canceled) && !k.isMisconfigured && c.isDown.Load()
+	err.cause = cause
+	// The end of the caller's context proves nothing about the cluster. An end user could otherwise make a request fail
+	// open by hanging up, or by using up its deadline.
+	hasEvidence := cause == nil || (errors.Is(cause, context.DeadlineExceeded) && k.failures >= len(c.config.Nodes))
+	err.isOutage = hasEvidence && !k.isMisconfigured && c.isDown.Load()
 	return nil, err
 }
 
-// attempts reports whether a node has decided the call, and if so, returns its error.
-func (c *Client) attempts(ctx context.Context, k *call) (bool, *Error) {
+// endOf is like ctx.Err, except that it doesn't lag behind the deadline, which a dialer can notice first.
+func endOf(ctx context.Context) error {
+	if deadline, ok := ctx.Deadline(); ok && ctx.Err() == nil && !time.Now().Before(deadline) {
+		return context.DeadlineExceeded
+	}
+	return ctx.Err()
+}
+
+// attempts reports whether a node has decided the call, and if so, returns its error. ctx is the caller's context,
+// parent, plus the client's own timeout.
+func (c *Client) attempts(parent, ctx context.Context, k *call) (bool, *Error) {
 	lane := c.lane
 	if k.isUrgent {
 		lane = c.urgentLane
@@ -132,6 +150,7 @@ func (c *Client) attempts(ctx context.Context, k *call) (bool, *Error) {
 		if index < 0 {
 			index = c.current.Load()
 		}
+		start := time.Now()
 		failure, err := c.attempt(ctx, k, c.config.Nodes[index], patience)
 		<-lane
 		if failure == nil {
@@ -143,10 +162,15 @@ func (c *Client) attempts(ctx context.Context, k *call) (bool, *Error) {
 		k.inDoubt = k.inDoubt || failure.mayApply
 		k.isMisconfigured = k.isMisconfigured || failure.isMisconfigured
 		k.last = failure
-		// An attempt that was cut short, by the caller or by the time spent in a backlog, is not the node's fault.
-		if ctx.Err() == nil || (isPrompt && errors.Is(ctx.Err(), context.DeadlineExceeded)) {
+		// An attempt that was cut short, by the caller or by the time spent in a backlog, doesn't show an outage.
+		end := endOf(ctx)
+		if end == nil || (isPrompt && endOf(parent) == nil) {
+			k.failures++
+			c.isDown.Store(!k.isMisconfigured)
+		}
+		// Its node may still be frozen, which callers that never wait for AttemptTimeout must get past too.
+		if end == nil || (isPrompt && errors.Is(end, context.DeadlineExceeded)) || time.Since(start) >= slowAttempt {
 			index = c.leave(index)
-			c.isDown.Store(!failure.isMisconfigured)
 		}
 		if failure.hasTimedOut {
 			patience *= 2 // The whole cluster may just be slow.
@@ -177,15 +201,23 @@ func (c *Client) attempt(ctx context.Context, k *call, node string, timeout time
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var connections atomic.Int32
+	var hasBadTLS atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(httptrace.GotConnInfo) { connections.Add(1) },
+		GotConn:          func(httptrace.GotConnInfo) { connections.Add(1) },
+		TLSHandshakeDone: func(_ tls.ConnectionState, err error) { hasBadTLS.Store(err != nil && !isNetworkError(err)) },
 	})
 	response, body, err := c.exchange(ctx, k.request, node)
 	// If a reused connection breaks, net/http silently sends the request again, and the first copy may have arrived.
 	k.inDoubt = k.inDoubt || connections.Load() > 1
 	if err != nil {
-		reason := fmt.Sprintf("%s did not respond: %v", node, err)
-		return &retry{code: "no-response", reason: reason, mayApply: connections.Load() > 0, hasTimedOut: ctx.Err() != nil}, nil
+		return &retry{
+			code:     "no-response",
+			reason:   fmt.Sprintf("%s did not respond: %v", node, err),
+			mayApply: connections.Load() > 0,
+			// With TLS 1.3, a server rejects a client's certificate only after the handshake.
+			isMisconfigured: hasBadTLS.Load() || isTLSAlert(err),
+			hasTimedOut:     ctx.Err() != nil,
+		}, nil
 	}
 	status, header := response.StatusCode, response.Header
 	if status == http.StatusOK && (k.key == "" || header.Get("Counter-Outcome") != "") && decode(body, k.result) {
@@ -200,6 +232,18 @@ func (c *Client) attempt(ctx context.Context, k *call, node string, timeout time
 		return retryOf(response, fmt.Sprintf("%s returned %d: %s", node, status, p.Detail)), nil
 	}
 	return nil, k.finalError(response, p)
+}
+
+// isNetworkError reports whether a handshake failed because its connection broke or stalled, as it can in an outage.
+func isNetworkError(err error) bool {
+	var broken net.Error
+	return (errors.As(err, &broken) && !isTLSAlert(err)) || errors.Is(err, context.Canceled) ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+func isTLSAlert(err error) bool {
+	var failure *net.OpError
+	return errors.As(err, &failure) && (failure.Op == "remote error" || failure.Op == "local error")
 }
 
 func (c *Client) exchange(ctx context.Context, r request, node string) (*http.Response, []byte, error) {
