@@ -127,12 +127,13 @@ const SECURED = {
   python: {
     file: 'app.py',
     command: `'${PYTHON}' app.py`,
-    program: `from quorate import Bounds, Quorate
+    program: `from quorate import Bounds, NotCounted, Quorate
 client = Quorate(timeout=0, attempt_timeout=60)
-client.add("python", 1)
+try: client.add("python", 1)
+except NotCounted as error: raise SystemExit(f"outage={error.outage} {error}")
 client.enforce("python", 7, Bounds(limit="7/1d"))
 print(client.value("python"))`,
-    untrusted: /NotCounted: .*CERTIFICATE_VERIFY_FAILED/,
+    untrusted: /outage=False .*CERTIFICATE_VERIFY_FAILED/,
   },
   go: {
     file: 'main.go',

@@ -7,6 +7,7 @@ import asyncio
 import http.client
 import json
 import logging
+import multiprocessing
 import os
 import pickle
 import subprocess
@@ -28,7 +29,6 @@ from quorate import (
     AsyncQuorate,
     Bounds,
     Charge,
-    FailedCommit,
     HoldEnded,
     Mismatch,
     NotCounted,
@@ -36,6 +36,7 @@ from quorate import (
     Quorate,
     Unknown,
 )
+from quorate._loop import current_loop
 from quorate.asgi import QuorateMiddleware
 
 NODES = os.environ["QUORATE_NODES"].split(",")
@@ -208,6 +209,16 @@ class Calls(Case):
         client = self.scripted(lambda _: None, lambda forward: forward(), lambda _: UNAUTHORIZED)
         self.assertRaises(Unknown, client.hold, self.name, 2, Bounds(max=1))
 
+    def test_a_void_settles_an_unknown_hold_whose_repeat_is_rejected(self):
+        delayed, bounds = [], Bounds(max=10)
+        other = quorate.hold(self.name, 10, bounds)
+        with self.assertRaises(Unknown) as raised:
+            self.scripted(delayed.append, lambda _: UNAUTHORIZED).hold(self.name, 10, bounds)
+        self.assertRaises(OverLimit, quorate.hold, self.name, 10, bounds, id=raised.exception.key)
+        for hold_id in raised.exception.key, other.id:
+            quorate.void(self.name, hold_id)
+        self.assertEqual((delayed[0]()[0], self.state()), (409, (0, 0)))
+
     def test_a_retry_waits_for_an_overloaded_node(self):
         overloaded = 503, {**UNAVAILABLE[1], "Quorate-Overloaded": "true", "Retry-After": "1"}, b""
         start = time.monotonic()
@@ -300,13 +311,65 @@ class Jobs(Case):
         with mock.patch("quorate._jobs.MAX_JOBS", 1), self.assertRaisesRegex(NotCounted, "^too-many-calls"):
             client.holding(self.name, 1).__enter__()
         client.close(timeout=0)
-        self.assertEqual(failed, [FailedCommit(self.name, job.id, 7)])
+        self.assertEqual([(one.name, one.id, one.amount) for one in failed], [(self.name, job.id, 7)])
         self.assertEqual(quorate.commit(self.name, job.id, 7, force=True).value, 7)
+
+    def test_a_failing_commit_is_reported_while_it_can_be_repeated_and_is_still_retried(self):
+        failed = []
+        client = self.through(
+            lambda request, forward: UNAUTHORIZED if "/commit" in request and not failed else forward(),
+            on_commit_failed=lambda commit, _: failed.append(commit),
+        )
+        with client.holding(self.name, 10) as job:
+            job._expires_at[self.name] -= 16 * 60
+        [left] = [one.repeat_by - datetime.now(timezone.utc) for one in failed]
+        self.assertEqual((round(left / timedelta(minutes=5)) * 5, self.state()), (45, (10, 0)))
+
+    def test_a_float_is_a_valid_report_if_it_is_an_exact_integer(self):
+        with quorate.holding(self.name, 10) as job:
+            job.report(1)
+            job.report(4.0)
+            self.assertRaises(TypeError, job.report, 2.0**53)
+        self.assertEqual(self.state(), (4, 0))
+
+    def test_an_abandoned_generator_is_billed_without_blocking_the_thread_that_collects_it(self):
+        client, _, released = self.pausing("/commit")
+
+        def stream(returns):
+            with client.holding(self.name, 10) as job:
+                job.report(3)
+                with suppress(GeneratorExit if returns else ()):
+                    yield
+
+        # The garbage collector can run on the client's own thread, or on that of the application's event loop.
+        for returns, run in (True, current_loop().call_soon_threadsafe), (False, ThreadPoolExecutor().submit):
+            generator, closed = stream(returns), threading.Event()
+            next(generator)
+            run(lambda: (generator.close(), closed.set()))
+            self.assertTrue(closed.wait(PATIENCE / 4))
+        released.set()
+        asyncio.run(client.close(PATIENCE))
+        self.assertEqual(self.state(), (6, 0))
+
+    def test_a_forked_worker_delivers_its_commits_before_it_exits(self):
+        rules = [lambda forward: forward(), lambda _: UNAUTHORIZED]
+        client = self.through(lambda _, forward: rules.pop(0)(forward) if rules else forward())
+
+        def work():
+            client._jobs().patience = 0
+            with client.holding(self.name, 10) as job:
+                job.report(7)
+
+        worker = multiprocessing.get_context("fork").Process(target=work)
+        worker.start()
+        worker.join()
+        self.assertEqual((worker.exitcode, self.state()), (0, (7, 0)))
 
     def test_a_rejected_commit_is_logged(self):
         with self.assertLogs("quorate") as logs, quorate.holding(self.name, 10) as job:
             quorate.void(self.name, job.id)
-        self.assertIn(f"gave up on commit({self.name!r}, {job.id!r}, 10, force=True): hold-ended", logs.output[0])
+        self.assertIn(f"repeat commit({self.name!r}, {job.id!r}, 10, force=True) by ", logs.output[0])
+        self.assertRegex(logs.output[0], r"by [-0-9]+T[:0-9]+\+00:00: hold-ended")
 
     def test_a_hold_whose_placement_is_unknown_is_voided_after_the_outage(self):
         rules = [lost, lambda _: UNAVAILABLE]
@@ -433,6 +496,10 @@ class Middleware(Case):
         for response in UNAUTHORIZED, lacks_plan, (404, {}, b""):
             client = self.through(lambda *_: response, AsyncQuorate, timeout=0)
             self.assertEqual(await self.statuses(["/200"], client, fail="open"), [500])
+
+    async def test_a_tls_failure_does_not_fail_open(self):
+        client = AsyncQuorate([NODES[0].replace("http", "https")], timeout=0, attempt_timeout=PATIENCE)
+        self.assertEqual(await self.statuses(["/200"], client, fail="open"), [500])
 
 
 if __name__ == "__main__":

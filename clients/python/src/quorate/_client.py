@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import atexit
 import functools
+import multiprocessing.util
 import os
 import re
 import ssl
+import threading
 import weakref
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import Future
@@ -37,6 +39,8 @@ class _Session:
         self.operations = Operations(cluster)
         self.jobs = Jobs(cluster, on_commit_failed)
         _all_jobs[self.jobs] = os.getpid()
+        if multiprocessing.parent_process() is not None:
+            _close_with_worker(os.getpid())
 
 
 # The jobs of each client, and their process. They outlive the client while a commit is being retried.
@@ -44,11 +48,22 @@ _all_jobs: weakref.WeakKeyDictionary[Jobs, int] = weakref.WeakKeyDictionary()
 
 
 @atexit.register
-def _close_all() -> None:
+def _close_all(ends_jobs: bool = True) -> None:
     """Bills what the open blocks have reported, because the threads that are running them are about to be stopped."""
     own = [jobs for jobs, pid in list(_all_jobs.items()) if pid == os.getpid()]
-    for closed in [_loop.submit(functools.partial(jobs.close, CLOSE_SECONDS, ends_jobs=True)) for jobs in own]:
+    for closed in [_loop.submit(functools.partial(jobs.close, CLOSE_SECONDS, ends_jobs=ends_jobs)) for jobs in own]:
         closed.result()
+
+
+@functools.cache
+def _close_with_worker(_pid: int) -> None:
+    """A forked worker of multiprocessing skips the atexit handlers that it inherits, but runs its own finalizers."""
+
+    def close() -> None:
+        # Unlike atexit, this can run before the other threads are joined, whose blocks must be left to finish.
+        _close_all(all(one.daemon or one is threading.current_thread() for one in threading.enumerate()))
+
+    multiprocessing.util.Finalize(None, close, exitpriority=0)
 
 
 class _Client:
@@ -71,8 +86,8 @@ class _Client:
             tls: For https URLs. By default, it trusts the CA in the file QUORATE_TLS_CA, or else those of the system.
             timeout: How long a call keeps retrying. An attempt that has started by then still gets its time.
             attempt_timeout: How long to wait for one node. It doubles after each attempt that gets no response.
-            on_commit_failed: Gets each commit of a job that the client gives up, and the error. It runs on the client's
-                own thread, so it must be quick, and must not call the client. By default, it logs an error.
+            on_commit_failed: Gets each `FailedCommit` once, and the error. It runs on the client's own thread, so it
+                must be quick, and must not call the client. By default, it logs an error.
         """
         urls = os.environ.get("QUORATE_NODES", LOCAL_NODES) if nodes is None else nodes
         urls = [check_url(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]

@@ -157,7 +157,7 @@ class Cluster:
         try:
             response = await node.send(request.method, request.path, headers, request.body, timeout)
         except NoResponse as error:
-            raise _Retry("no-response", str(error), may_apply=error.is_sent) from error
+            raise _Retry("no-response", str(error), may_apply=error.is_sent, is_outage=not error.is_tls_failure) from error
         status, code = response.status_code, response.headers.get("Quorate-Error")
         if status == 200 and (request.key is None or "Counter-Outcome" in response.headers):
             try:

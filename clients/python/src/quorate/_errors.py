@@ -71,7 +71,8 @@ class Unknown(QuorateError):
     """The write is applied once or not at all, possibly later.
 
     Attributes:
-        key: The idempotency key, hold ID or grant ID with which repeating the call can't count twice.
+        key: The idempotency key, hold ID or grant ID with which repeating the call can't count twice. If the repeat of
+            a hold or a grant is rejected, the first call may still be applied, so void or revoke that ID.
     """
 
     key: str = ""

@@ -11,6 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime, timedelta, timezone
 from typing import Any, TypeVar
 
 from . import _loop
@@ -26,7 +27,11 @@ MAX_JOBS = 10_000
 MAX_JOBS_FOR_VOIDS = 1_000
 """With more jobs than this, a void isn't retried, so that it can't take a commit's room. Its hold then expires."""
 SETTLE_SECONDS = 3600
-"""How long a commit is retried, and how long the cluster remembers a job's hold."""
+"""How long a commit is retried."""
+RETENTION_SECONDS = 3600
+"""How long the cluster remembers a job's hold after its expiry."""
+REPEAT_SECONDS = 45 * 60
+"""A failing commit is reported this long before its hold's retention ends, so that it can still be repeated."""
 RETRIES_PER_SECOND = 200
 """In an outage, the pauses between retries grow with the number of jobs, to keep their total rate near this."""
 
@@ -35,22 +40,26 @@ log = logging.getLogger("quorate")
 
 @dataclass(frozen=True)
 class FailedCommit:
-    """A commit that the client has given up.
+    """A commit that the client has given up, or that is still failing 15 minutes after its hold has expired.
 
-    It may have been counted, but `commit(name, id, amount, force=True)` never counts it twice. That works until an hour
-    after the hold's expiry.
+    It may have been counted, or may still be, but `commit(name, id, amount, force=True)` never counts it twice.
+
+    Attributes:
+        repeat_by: The deadline for repeating the commit. After it, the cluster may have forgotten the hold.
     """
 
     name: str
     id: str
     amount: int
+    repeat_by: datetime
 
 
 OnCommitFailed = Callable[[FailedCommit, QuorateError], object]
 
 
 def log_failed_commit(commit: FailedCommit, error: QuorateError) -> None:
-    log.error("gave up on commit(%r, %r, %d, force=True): %s", commit.name, commit.id, commit.amount, error)
+    message, deadline = "repeat commit(%r, %r, %d, force=True) by %s: %s", commit.repeat_by.isoformat("T", "seconds")
+    log.error("a commit has failed; " + message, commit.name, commit.id, commit.amount, deadline, error)
 
 
 class Job:
@@ -63,6 +72,9 @@ class Job:
     hold and the limits, because the work is done. Without a report, the whole amount is counted, or nothing if the
     block raised. If the cluster is unavailable then, the block exits after the client's timeout, and the client keeps
     retrying in the background for an hour. If the process is killed, the holds expire, and nothing is counted.
+
+    Don't open the block inside a generator that a web framework streams. After a disconnect, the framework may abandon
+    the generator, which keeps the block open until it is garbage collected. The README shows what to do instead.
 
     Attributes:
         id: The ID of the holds.
@@ -77,7 +89,10 @@ class Job:
         self._jobs, self._charges, self._ttl, self._is_check = jobs, tuple(charges), ttl, is_check
         self._amounts = {charge.name: operator.index(charge.amount) for charge in charges}
         self._reports: dict[str, int] = {}
-        self._lock = threading.Lock()
+        # On the monotonic clock. Each counts from when its request was sent, so the hold lasts at least until then.
+        self._expires_at: dict[str, float] = {}
+        # The garbage collector can end the block on a thread that has this lock.
+        self._lock = threading.RLock()
         self._has_ended = False
         self._ended = asyncio.Event()
         self._abandoned = asyncio.Event()  # Set if the client is closed before the holds are settled.
@@ -88,6 +103,7 @@ class Job:
         """Sets the total that the block has used so far. It doesn't block, so call it for every chunk of a stream.
 
         Args:
+            amount: A whole number. A float such as 4.0 counts as one, because an error here would leave work unbilled.
             name: The counter that the amount is for. Without it, the amount is for all of them, which is allowed only
                 if their holds are equal, because they might otherwise count different things.
 
@@ -100,7 +116,7 @@ class Job:
             if self._has_ended:
                 raise RuntimeError("the job has ended, so report inside its block")
             try:
-                self._reports |= self._checked(operator.index(amount), name)
+                self._reports |= self._checked(_whole(amount), name)
             except (TypeError, ValueError):
                 self._reports = self._amounts | self._reports
                 raise
@@ -136,12 +152,15 @@ class Job:
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
         self._end(has_succeeded=failure is None)
         assert self._settled is not None
-        concurrent.futures.wait([self._settled], self._jobs().patience)
+        if _may_wait(failure):
+            concurrent.futures.wait([self._settled], self._jobs().patience)
 
     async def __aexit__(self, failure: type[BaseException] | None, *_: object) -> None:
         # This comes before any await, because Starlette cancels every await of a request whose client has gone.
         self._end(has_succeeded=failure is None)
         assert self._settled is not None
+        if not _may_wait(failure):
+            return
         settled = asyncio.wrap_future(self._settled)
         try:
             await asyncio.wait([settled], timeout=self._jobs().patience)
@@ -189,6 +208,7 @@ class Jobs:
                 if isinstance(error, (Unknown, HoldEnded)):
                     await self._settle(job, {})
                 return
+            job._expires_at = dict.fromkeys(job._amounts, sent_at + job._ttl)
             job._placed.set_result(None)
             extensions = [asyncio.create_task(self._keep_live(job, name, sent_at)) for name in job._amounts]
             await job._ended.wait()
@@ -228,7 +248,8 @@ class Jobs:
                 return
             sent_at = time.monotonic()
             try:
-                await _until(job._ended, self._cluster.send(request, attempt_timeout=attempt_timeout))
+                if await _until(job._ended, self._cluster.send(request, attempt_timeout=attempt_timeout)):
+                    job._expires_at[name] = sent_at + job._ttl
             except HoldEnded as error:
                 # Others can take the room of an expired hold, but the forced commit still counts.
                 if not job._has_ended:
@@ -247,6 +268,7 @@ class Jobs:
             request = hold_request("DELETE", name, job.id)
         deadline = time.monotonic() + SETTLE_SECONDS
         timeout: float | None = None
+        needs_report = amount != 0
         failure: QuorateError = Unknown("no-response", "the client was closed before the commit had a response")
         while time.monotonic() < deadline and not job._abandoned.is_set():
             try:
@@ -257,13 +279,18 @@ class Jobs:
                 failure = error
             if not isinstance(failure, Unknown) or (not amount and len(self._all) > MAX_JOBS_FOR_VOIDS):
                 break
+            if needs_report and _seconds_to_repeat(job, name) <= REPEAT_SECONDS:
+                needs_report = False
+                self._report(job, name, amount, failure)
             timeout = 0  # From now on, each round is one attempt.
             pause = random.uniform(0.5, 1.5) * max(1, len(self._all) / RETRIES_PER_SECOND)
             await _until(job._abandoned, asyncio.sleep(pause))
-        if amount:
-            self._give_up(FailedCommit(name, job.id, amount), failure)
+        if needs_report:
+            self._report(job, name, amount, failure)
 
-    def _give_up(self, commit: FailedCommit, error: QuorateError) -> None:
+    def _report(self, job: Job, name: str, amount: int, error: QuorateError) -> None:
+        repeat_by = datetime.now(timezone.utc) + timedelta(seconds=_seconds_to_repeat(job, name))
+        commit = FailedCommit(name, job.id, amount, repeat_by)
         try:
             self._on_commit_failed(commit, error)
         except Exception:
@@ -271,9 +298,23 @@ class Jobs:
             log_failed_commit(commit, error)
 
 
+def _whole(amount: Any) -> int:
+    is_exact_float = isinstance(amount, float) and amount.is_integer() and abs(amount) < 2**53
+    return int(amount) if is_exact_float else operator.index(amount)
+
+
+def _may_wait(failure: type[BaseException] | None) -> bool:
+    """The garbage collector closes an abandoned generator on any thread, such as an event loop's or the client's."""
+    return failure is not GeneratorExit and not _loop.is_own_thread()
+
+
+def _seconds_to_repeat(job: Job, name: str) -> float:
+    return job._expires_at[name] + RETENTION_SECONDS - time.monotonic()
+
+
 def _for_job(request: Request[T]) -> Request[T]:
     """Each hold is a row on every node, so a job's is kept only for as long as its commit is retried."""
-    return replace(request, headers={"Idempotency-TTL": duration_text(SETTLE_SECONDS)})
+    return replace(request, headers={"Idempotency-TTL": duration_text(RETENTION_SECONDS)})
 
 
 async def _until(event: asyncio.Event, work: Coroutine[Any, Any, T]) -> T | None:

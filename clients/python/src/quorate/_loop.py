@@ -52,10 +52,15 @@ def uncancelable_future() -> Future[Any]:
     return future
 
 
+def is_own_thread() -> bool:
+    """Code on this thread must never wait for the client, because it would be waiting for itself."""
+    return threading.current_thread().name == _THREAD_NAME
+
+
 def submit(work: Callable[[], Coroutine[Any, Any, T]]) -> Future[T]:
     """Runs `work` on the loop until it ends, whether or not the caller keeps waiting."""
-    if threading.current_thread().name == _THREAD_NAME:
-        raise RuntimeError("on_commit_failed must not call the client, because it runs on the client's own thread")
+    if is_own_thread():
+        raise RuntimeError("the client can't be called on its own thread, which runs on_commit_failed and finalizers")
     future: Future[T] = uncancelable_future()
 
     async def run() -> None:

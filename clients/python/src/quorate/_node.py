@@ -16,9 +16,9 @@ IDLE_SECONDS = 30
 class NoResponse(Exception):
     """An attempt ended without a complete response. Unless `is_sent` is false, the node may have applied it."""
 
-    def __init__(self, reason: str, is_sent: bool) -> None:
+    def __init__(self, reason: str, is_sent: bool, is_tls_failure: bool) -> None:
         super().__init__(reason)
-        self.is_sent = is_sent
+        self.is_sent, self.is_tls_failure = is_sent, is_tls_failure
 
 
 def check_url(url: str) -> str:
@@ -68,7 +68,7 @@ class Node:
             # Some versions of httpx let the errors of the libraries below it through, so this catches them all.
             await transport.aclose()
             is_unsent = isinstance(error, (httpx.ConnectError, httpx.ConnectTimeout, ssl.SSLCertVerificationError))
-            raise NoResponse(f"{self.url} did not respond: {error!r}", not is_unsent) from error
+            raise NoResponse(f"{self.url} did not respond: {error!r}", not is_unsent, _is_tls_failure(error)) from error
         self._idle.append((transport, time.monotonic()))
         return response
 
@@ -76,6 +76,15 @@ class Node:
         idle, self._idle = self._idle, []
         for transport, _ in idle:
             await transport.aclose()
+
+
+def _is_tls_failure(error: BaseException | None) -> bool:
+    """Whether a certificate or the protocol was rejected. The other kinds of SSLError mean a broken connection."""
+    while error is not None:
+        if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):
+            return getattr(error, "reason", None) != "UNEXPECTED_EOF_WHILE_READING"
+        error = error.__cause__ or error.__context__
+    return False
 
 
 async def _exchange(transport: httpx.AsyncHTTPTransport, request: httpx.Request) -> httpx.Response:

@@ -199,7 +199,8 @@ class Operations:
         Raises:
             OverLimit: The amount doesn't fit.
             HoldEnded: The ID belongs to a hold that has ended.
-            Unknown: The hold may be placed. Repeat the call with the error's `key` as its ID, or void that.
+            Unknown: The hold may be placed. Repeat the call with the error's `key` as its ID, or void that. If
+                the repeat is rejected, void it too, because a delayed attempt of this call could still place it.
         """
         request = placement(Charge(name, amount, bounds), new_id() if id is None else id, ttl, _json(hold_of))
         return await place(self._cluster, replace(request, may_repeat=id is not None))

@@ -43,7 +43,7 @@ class QuorateMiddleware:
         name: Returns the counter's name for a request, and may be async. Names appear in logs, so use a customer's ID
             rather than an API key.
         fail: What happens in an outage. "closed" responds with 503, and "open" admits requests without billing them.
-            Nothing else fails open: an invalid token or a name without a policy gets a 500.
+            Nothing else fails open: an invalid token, a TLS failure or a name without a policy gets a 500.
         cost: An amount, or a function that returns one. 0 is free, but is rejected if nothing remains.
         charge: "upfront" takes one write, and its charge stays if the app fails. "on-success" holds the cost, and
             charges it only if the response's status is below 400.
