@@ -796,3 +796,20 @@ test.serial('each framework admits exactly the limit when the leader is killed',
   for (const name of await admitsExactly(t, await leader(), 'SIGKILL'))
     t.is(await admin.consistentValue(name), BigInt(LIMIT));
 });
+
+test('a TLS failure is a misconfiguration, and does not fail open', async (t) => {
+  const untrusted = () =>
+    Promise.reject(new TypeError('fetch failed', { cause: { code: 'SELF_SIGNED_CERT_IN_CHAIN' } }));
+  const nodes = urls.map((url) => url.replace('http', 'https'));
+  for (const transport of [{}, { fetch }, { fetch: untrusted }]) {
+    const { middleware } = clientOf({ nodes, timeout: 1_000, ...transport });
+    const limited = middleware.fetch({ name: () => 'api:tls', fail: 'open', onError: () => {} });
+    const handle = limited(() => new Response('free'));
+    // On a busy machine, the first check may time out before any handshake has failed.
+    await eventually(
+      'a request gets 500',
+      async () => (await handle(new Request('http://a'))).status === 500 || null,
+    );
+    t.is((await handle(new Request('http://a'))).status, 500);
+  }
+});

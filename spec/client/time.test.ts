@@ -1899,8 +1899,23 @@ test.serial('a commit is retried through an outage of almost an hour, and flush 
     pass(SETTLE_RETRY_MS - 30_000);
     await later(sleep(2_000));
     world.fault = null;
-    t.deepEqual([await later(flushed), failures], [0, []]);
+    t.deepEqual([await later(flushed), failures.length], [0, id === undefined ? 2 : 0]);
   }
+});
+
+test.serial('a failing commit is reported while it can be repeated, and is still retried', async (t) => {
+  const minutesLeft: number[] = [];
+  const { quorate, world, live, fail } = forgetful({
+    onCommitFailed: ({ repeatBy }) => minutesLeft.push(Math.round((Number(repeatBy) - Date.now()) / 60_000)),
+  });
+  await later(quorate.withHold('a', 1, {}, fail));
+  pass(15 * 60_000);
+  t.deepEqual(minutesLeft, []);
+  pass(60_000);
+  t.deepEqual(minutesLeft, [45]);
+  world.fault = null;
+  await later(quorate.flush());
+  t.deepEqual([live.size, minutesLeft.length], [0, 1]);
 });
 
 test.serial('a commit is given up after an hour, and the application learns of it once', async (t) => {

@@ -106,6 +106,7 @@ brand(HoldEnded, 'HoldEnded');
 
 /**
  * The write is applied once or not at all, possibly later. Only a retry with the same `key` can't apply it twice.
+ * If the retry of a hold or a grant is rejected, the first call may still be applied, so void or revoke that ID.
  * If the client gave up because of an error that a retry would get too, such as `token-needed`, that error is the `cause`.
  */
 export class Unknown extends QuorateError {

@@ -11,7 +11,7 @@ import {
   type ReplyHeaders,
   type Request,
 } from './reply.ts';
-import { causeOf, isBeforeSending } from './runtime.ts';
+import { causeOf, isBeforeSending, isTlsFailure } from './runtime.ts';
 import type { Receiver, Transport } from './transport.ts';
 
 /** What a call wants to send. */
@@ -174,7 +174,9 @@ export class Exchange implements Receiver {
   fail(error: unknown): void {
     if (this.#waiting === 0) return;
     const isSent = this.#status !== 0 || !isBeforeSending(error);
-    this.#replyToAll(noReply(`${this.#node.url} could not be reached: ${causeOf(error)}`, isSent));
+    const reply = noReply(`${this.#node.url} could not be reached: ${causeOf(error)}`, isSent);
+    reply.isTlsFailure = isTlsFailure(error);
+    this.#replyToAll(reply);
   }
 
   #replyToAll(reply: Reply): void {

@@ -36,6 +36,8 @@ export class Gateway {
   readonly #lane: Lane;
   /** The cluster is known to be down until this time. A check that is decided moves it to the present. */
   #downUntil = 0;
+  /** Set if TLS has failed since the last check was decided. The nodes then seem down, but may well be healthy. */
+  #tlsFailure: Reply | null = null;
   readonly #onNotice: OnNotice | undefined;
   /** The latest rejection of each customer, and until when it stands. */
   readonly #rejected = new RecentMap<{ readonly until: number; readonly isTooFast: boolean }>(MAX_REJECTED);
@@ -55,6 +57,11 @@ export class Gateway {
 
   /** Charges or holds `cost` once if it fits. `name` and `cost` must be valid. Never rejects. */
   async check(name: string, cost: bigint, hold?: Reservation): Promise<Verdict> {
+    const verdict = await this.#check(name, cost, hold);
+    return verdict.type === 'outage' && this.#tlsFailure ? misconfigured(name, this.#tlsFailure) : verdict;
+  }
+
+  async #check(name: string, cost: bigint, hold?: Reservation): Promise<Verdict> {
     if (this.#lane.calls >= MAX_CALLS) {
       const error = new QuorateError('too-many-calls', `${MAX_CALLS} checks are already pending`);
       return { type: performance.now() < this.#downUntil ? 'outage' : 'busy', error };
@@ -83,6 +90,7 @@ export class Gateway {
 
   #decided(name: string, type: 'admitted' | 'rejected', { json, headers }: Reply, now: number): void {
     this.#downUntil = Math.min(this.#downUntil, now);
+    this.#tlsFailure = null;
     if (type === 'rejected') {
       const waitMs = 1_000 * Number(headers.get('Retry-After') ?? Infinity);
       const until = now + Math.min(Math.max(waitMs, REJECTED_MS.min), REJECTED_MS.max);
@@ -115,6 +123,7 @@ export class Gateway {
       if (reply.isSent && overloadOf(reply.headers) === null && !NOT_TRIED.includes(reply.code))
         hold?.onDoubt();
       if (reply.status === 200 || isFinal(reply.status)) return misconfigured(name, reply);
+      if (reply.isTlsFailure) this.#tlsFailure = reply;
       if (!lacksPlan(failure)) failure = reply;
       if (reply.status >= 500) failed.add(attempt.node);
       isShed ||= attempt.isShed === true;

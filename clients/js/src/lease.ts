@@ -49,7 +49,8 @@ export class Lease {
     this.#extendAt(sentAt + this.#intervalMs);
   }
 
-  get #expiresAt(): number {
+  /** The hold lasts at least until then. */
+  get expiresAt(): number {
     return this.#renewedAt + this.#ttlMs;
   }
 
@@ -63,7 +64,7 @@ export class Lease {
 
   /** For the next write to this hold. */
   get schedule(): Schedule {
-    return { dueAt: this.#expiresAt - this.#intervalMs };
+    return { dueAt: this.expiresAt - this.#intervalMs };
   }
 
   /** Sets what to abort once the hold may no longer be live. */
@@ -72,7 +73,7 @@ export class Lease {
     clearTimeout(this.#expiry);
     if (lost === null) return;
     const reason = 'the hold could not be extended, and may have expired';
-    this.#expiry = at(this.#expiresAt, () => lost.abort(new QuorateError('no-response', reason)));
+    this.#expiry = at(this.expiresAt, () => lost.abort(new QuorateError('no-response', reason)));
   }
 
   /** Cancels the next extension, even if it is queued. */
@@ -96,7 +97,7 @@ export class Lease {
       );
       this.#latencyMs = latencyMs;
       // An extension never shortens a hold.
-      this.#ttlMs = Math.max(ttlMs, this.#expiresAt - sentAt);
+      this.#ttlMs = Math.max(ttlMs, this.expiresAt - sentAt);
       this.#renewedAt = sentAt;
       this.watch(this.#lost);
     } catch (error) {

@@ -135,6 +135,8 @@ export const MAX_SETTLEMENTS = 10_000;
 export const MAX_SETTLEMENTS_IN_FLIGHT = MAX_PER_COUNTER / 4;
 /** How long the cluster remembers a job's hold after its expiry, if the client made up its ID. Only the retries need it. */
 export const JOB_RETENTION_MS = SETTLE_RETRY_MS;
+/** A failing commit is reported this long before its hold's retention ends, so that it can still be repeated. */
+export const REPEAT_MS = 2_700_000;
 
 /** How many rejected customers the middleware remembers, and the range to which it limits their Retry-After. */
 export const MAX_REJECTED = 10_000;

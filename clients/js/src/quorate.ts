@@ -162,8 +162,9 @@ export interface QuorateOptions {
   /** Called when any of this client's calls, holds or middlewares takes a counter across a percentage of `warn`, or below `lowBalance`. */
   readonly onNotice?: OnNotice | undefined;
   /**
-   * Called for each commit of finished work that the client gives up: after an hour of retries, when `flush` is aborted, or
-   * because the hold was voided. By default, the console gets a line.
+   * Called once for each commit of finished work that the client gives up: after an hour of retries, when `flush` is aborted, or
+   * because the hold was voided. If only 45 minutes are left to repeat the commit, it is called then, and the retries go on. By
+   * default, the console gets a line.
    */
   readonly onCommitFailed?: OnCommitFailed | undefined;
 }

@@ -29,6 +29,8 @@ export class Reply {
   readonly json: Readonly<Record<string, unknown>>;
   /** Whether an earlier attempt of the same call may have been applied, so that a replay says nothing about other calls. */
   mayReplayOwnAttempt = false;
+  /** Whether there is no response because TLS is misconfigured. */
+  isTlsFailure = false;
   readonly #url: string;
   /** The body, or with status 0, what went wrong. */
   readonly #text: string;

@@ -58,11 +58,27 @@ export function hasBody(response: Response): boolean {
   return body !== null;
 }
 
+const BAD_CERTIFICATE =
+  /^CERT_|^[A-Z_]*SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)|^ERR_TLS_CERT_ALTNAME/;
+
+/** The codes or messages of errors for a rejected certificate, or for a peer that doesn't speak the same TLS. */
+const TLS_FAILURES = [
+  BAD_CERTIFICATE,
+  /^(?:EPROTO|INVALID_CA|INVALID_PURPOSE)$|^ERR_SSL_(?!UNEXPECTED_EOF)/,
+  // Deno
+  /^error sending request for url \(\S+\): client error \(Connect\): (?:invalid peer certificate|received corrupt message)/,
+];
+
+/** Whether an error of `fetch` or node:http shows that TLS is misconfigured. A browser's errors never do. */
+export function isTlsFailure(error: unknown): boolean {
+  return TLS_FAILURES.some((pattern) => pattern.test(causeOf(error)));
+}
+
 /** The codes or messages of errors that occur before a connection is established. */
 const NOT_CONNECTED = [
   // Node.js and Bun
   /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|bad port)$/,
-  /^CERT_|^[A-Z_]*SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)|^ERR_TLS_CERT_ALTNAME/,
+  BAD_CERTIFICATE,
   // Bun before 1.5
   /^(?:ConnectionRefused|FailedToOpenSocket)$/,
   // Deno has no codes. Its messages quote the URL, so these must not match a counter's name.

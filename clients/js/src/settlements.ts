@@ -5,6 +5,7 @@ import {
   MAX_HOLDS_IN_FLIGHT,
   MAX_SETTLEMENTS,
   MAX_SETTLEMENTS_IN_FLIGHT,
+  REPEAT_MS,
   SETTLE_PAUSE_MS,
   SETTLE_PROBES,
   SETTLE_RETRY_MS,
@@ -15,9 +16,14 @@ import { unref } from './runtime.ts';
 import type { Schedule } from './write.ts';
 import type { Writes } from './writes.ts';
 
-/** A commit that the client has given up. It may have been counted, and is safe to repeat with `commit(it, it.amount, { force: true })`. */
+/**
+ * A commit that the client has given up, or that is still failing 45 minutes before the cluster may forget its hold. It may have
+ * been counted, or may still be, and is safe to repeat with `commit(it, it.amount, { force: true })`.
+ */
 export interface FailedCommit extends HoldRef {
   readonly amount: bigint;
+  /** The deadline for repeating it. It is absent if the hold has the nodes' own retention, which is a day by default. */
+  readonly repeatBy?: Date;
 }
 
 export type OnCommitFailed = (commit: FailedCommit, error: QuorateError) => unknown;
@@ -26,12 +32,16 @@ interface Settlement {
   readonly hold: HoldRef;
   /** The amount to commit, or 0 to void the hold. */
   readonly amount: bigint;
+  /** Until when the cluster remembers the hold at least, on the `performance.now()` clock. Null if that is unknown. */
+  readonly keptUntil: number | null;
   /** That of the latest attempt. */
   error?: QuorateError;
   /** The retry in flight. It resolves with whether the settlement has ended. */
   retry?: Promise<boolean> | undefined;
   /** Gives it up. */
   timer?: ReturnType<typeof setTimeout>;
+  /** Reports it while there is still time to repeat it. */
+  reportTimer?: ReturnType<typeof setTimeout>;
   /** Set once `flush` waits for it. */
   ended?: Promise<void>;
   onEnd?: () => void;
@@ -99,8 +109,14 @@ export class Settlements {
   }
 
   /** Commits `amount`, or voids the hold if that is 0. Resolves after the first attempt, and never rejects. */
-  async settle(hold: HoldRef, amount: bigint, schedule: Schedule, retries = true): Promise<void> {
-    const settlement: Settlement = { hold, amount };
+  async settle(
+    hold: HoldRef,
+    amount: bigint,
+    schedule: Schedule,
+    retries = true,
+    keptUntil: number | null = null,
+  ): Promise<void> {
+    const settlement: Settlement = { hold, amount, keptUntil };
     this.#pending.add(settlement);
     if (await this.#attempt(settlement, schedule)) return;
     if (retries) this.#enqueue(settlement, this.#placed);
@@ -112,7 +128,7 @@ export class Settlements {
     const queue = kind === 'placed' ? this.#placed : this.#inDoubt;
     // A hold that isn't voided expires.
     if (queue.all.size >= MAX_SETTLEMENTS) return;
-    const settlement = { hold, amount: 0n };
+    const settlement = { hold, amount: 0n, keptUntil: null };
     this.#pending.add(settlement);
     this.#enqueue(settlement, queue);
   }
@@ -152,6 +168,9 @@ export class Settlements {
     settlement.timer = setTimeout(() => this.#giveUp(settlement), SETTLE_RETRY_MS);
     // Only a commit is a reason to keep the process running.
     if (settlement.amount === 0n) unref(settlement.timer);
+    const reportInMs = (settlement.keptUntil ?? Infinity) - REPEAT_MS - performance.now();
+    if (settlement.amount !== 0n && reportInMs < SETTLE_RETRY_MS)
+      settlement.reportTimer = setTimeout(() => this.#report(settlement), Math.max(0, reportInMs));
     if (!this.#isRunning) void this.#run();
   }
 
@@ -207,19 +226,29 @@ export class Settlements {
   }
 
   #giveUp(settlement: Settlement): void {
-    const { hold, amount } = settlement;
     if (!this.#pending.has(settlement)) return;
     this.#end(settlement);
-    if (amount === 0n) return;
+    this.#report(settlement);
+  }
+
+  #report(settlement: Settlement): void {
+    const { hold, amount, keptUntil } = settlement;
+    if (amount === 0n || settlement.reported !== undefined) return;
+    const deadline = keptUntil !== null && { repeatBy: new Date(Date.now() + keptUntil - performance.now()) };
     const { name, id, retention } = hold;
     const error = settlement.error ?? new Unknown('the commit had no response yet', id);
-    settlement.reported = notify(this.#onCommitFailed, serializable({ name, id, retention, amount }), error);
+    settlement.reported = notify(
+      this.#onCommitFailed,
+      serializable({ name, id, retention, amount, ...deadline }),
+      error,
+    );
   }
 
   #end(settlement: Settlement): void {
     this.#pending.delete(settlement);
     if (settlement.timer !== undefined) {
       clearTimeout(settlement.timer);
+      clearTimeout(settlement.reportTimer);
       for (const queue of this.#queues) queue.delete(settlement);
     }
     settlement.onEnd?.();
@@ -227,8 +256,11 @@ export class Settlements {
 }
 
 /** Each line is the only record of an unpaid bill, so none is left out. */
-function logFailure({ name, id, amount }: FailedCommit, { message }: QuorateError): void {
+function logFailure({ name, id, amount, repeatBy }: FailedCommit, { message }: QuorateError): void {
+  const deadline = repeatBy
+    ? `by ${repeatBy.toISOString()}`
+    : "within the nodes' --key-retention of its expiry";
   console.error(
-    `quorate: gave up on committing ${amount} to the hold ${JSON.stringify(id)} on ${JSON.stringify(name)}: ${message}`,
+    `quorate: could not commit ${amount} to the hold ${JSON.stringify(id)} on ${JSON.stringify(name)}; repeat it with force ${deadline}: ${message}`,
   );
 }

@@ -106,7 +106,9 @@ export class Job {
     const attempts = this.#settled.map((hold, at) => {
       // Another call with the caller's ID may be running under the hold by the time of a retry, and a void would make it free.
       const retries = hold.amount !== 0n || this.#options.id === undefined;
-      return this.#settlements.settle(hold, hold.amount, (this.#leases[at] as Lease).schedule, retries);
+      const { schedule, expiresAt } = this.#leases[at] as Lease;
+      const keptUntil = hold.retention === undefined ? null : expiresAt + millisecondsOf(hold.retention);
+      return this.#settlements.settle(hold, hold.amount, schedule, retries, keptUntil);
     });
     await Promise.all(attempts);
   }
