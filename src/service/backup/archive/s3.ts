@@ -5,6 +5,7 @@ import {
   DeleteObjectCommand,
   GetObjectCommand,
   ListObjectsV2Command,
+  type ListObjectsV2Output,
   paginateListObjectsV2,
   S3Client,
   S3ServiceException,
@@ -48,7 +49,7 @@ export class BucketArchive implements Archive {
 
   async prepare(): Promise<void> {
     const command = new ListObjectsV2Command({ Bucket: this.#bucket, Prefix: this.#prefix, MaxKeys: 1 });
-    await this.#explained(() => this.#client.send(command));
+    await this.#explained(() => this.#client.send(command).then(expectListing));
   }
 
   list(folder: string): Promise<FolderContents> {
@@ -57,6 +58,7 @@ export class BucketArchive implements Archive {
     return this.#explained(async () => {
       const [folders, files] = [[] as string[], [] as FolderContents['files'][number][]];
       for await (const page of paginateListObjectsV2({ client: this.#client }, request)) {
+        expectListing(page);
         for (const one of page.CommonPrefixes ?? []) folders.push(one.Prefix?.slice(Prefix.length, -1) ?? '');
         for (const { Key = '', Size: size = 0 } of page.Contents ?? [])
           files.push({ name: Key.slice(Prefix.length), size });
@@ -116,6 +118,12 @@ export class BucketArchive implements Archive {
       (secret): secret is string => secret !== undefined && secret.length >= MIN_SECRET_LENGTH,
     );
   }
+}
+
+/** The SDK takes any status 200 for a success, so a proxy's default page would pass for a bucket that stores every file. */
+function expectListing({ Name, KeyCount, IsTruncated }: ListObjectsV2Output): void {
+  if ((Name ?? KeyCount ?? IsTruncated) === undefined)
+    throw new Error('the response is not a listing of a bucket. Check that AWS_ENDPOINT_URL is an S3 server');
 }
 
 /** The SDK looks for ~/.aws on every request, and fails if the user has neither HOME nor an entry in /etc/passwd. */
