@@ -30,3 +30,14 @@ test.serial('a server that accepts every request does not pass for a bucket', as
     await t.throwsAsync(archive.list(''), { message: /not a listing/ });
   }
 });
+
+test.serial('a huge response is not read into memory', async (t) => {
+  const megabyte = Buffer.alloc(1_048_576, 'a');
+  let sent = 0;
+  const archive = await archiveAt(t, async (_, response) => {
+    for (; sent < 100; sent += 1) if (!response.write(megabyte)) await once(response, 'drain');
+    response.end();
+  });
+  await t.throwsAsync(archive.prepare(), { message: /response is too large/ });
+  t.true(sent < 100);
+});
