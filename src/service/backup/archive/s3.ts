@@ -1,6 +1,6 @@
 /** An archive in Amazon S3 or a compatible store. The AWS SDK finds the credentials, the region and the endpoint in its usual places. */
 import { homedir } from 'node:os';
-import type { Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import {
   DeleteObjectCommand,
   GetObjectCommand,
@@ -18,6 +18,8 @@ import type { Archive, FolderContents } from './archive.ts';
 const TIMEOUTS_MS = { connectionTimeout: 5_000, socketTimeout: 10_000 };
 /** The SDK doesn't retry a download that breaks off after its headers. */
 const READ_ATTEMPTS = 5;
+/** Far more than a page of a listing, or a range of a file. */
+const MAX_RESPONSE_BYTES = 16_777_216;
 /** Other stores have no regions, but a signature needs one. Amazon S3 redirects from this one to the bucket's. */
 const DEFAULT_REGION = 'us-east-1';
 /** Replacing a shorter string would garble a message, and no real credential is that short. */
@@ -45,6 +47,16 @@ export class BucketArchive implements Archive {
       responseChecksumValidation: 'WHEN_REQUIRED',
       requestHandler: TIMEOUTS_MS,
     });
+    this.#client.middlewareStack.add(
+      (next) => async (request) => {
+        const result = await next(request);
+        const response = result.response as { readonly statusCode: number; body: Readable };
+        // A range of a file is left to `read`, which retries it.
+        if (response.statusCode !== 206) response.body = await bounded(response.body);
+        return result;
+      },
+      { step: 'deserialize', priority: 'low' },
+    );
   }
 
   async prepare(): Promise<void> {
@@ -118,6 +130,18 @@ export class BucketArchive implements Archive {
       (secret): secret is string => secret !== undefined && secret.length >= MIN_SECRET_LENGTH,
     );
   }
+}
+
+/** The SDK reads a whole response into memory, even one that never ends. */
+async function bounded(body: Readable): Promise<Readable> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of body) {
+    bytes += chunk.length;
+    if (bytes > MAX_RESPONSE_BYTES) throw new Error('the response is too large to be from an S3 server');
+    chunks.push(chunk);
+  }
+  return Readable.from(chunks, { objectMode: false });
 }
 
 /** The SDK takes any status 200 for a success, so a proxy's default page would pass for a bucket that stores every file. */
