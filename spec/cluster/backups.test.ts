@@ -1,4 +1,5 @@
 /** Continuous backups with real nodes and real commands, in a directory and, if SeaweedFS is installed, in a bucket. */
+import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { rename, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -299,6 +300,20 @@ test.serial(
     t.true((await chainsIn(location)).length >= 2);
   },
 );
+
+test.serial('a directory that hangs does not keep a node from exiting', async (t) => {
+  const location = await temporaryDirectory(t);
+  const { node } = await single(t, location);
+  await nextBackup(node);
+  const [{ store }] = (await chainsIn(location)) as [Chain];
+  // Opening a FIFO blocks until it has a reader, much like a file whose NFS server is gone.
+  await eventually(
+    'no file is being written',
+    async () => spawnSync('mkfifo', [join(location, store, 'upload.part')]).status === 0 || null,
+  );
+  await eventually('the backups stall', async () => (await json(node, '/status')).backup.age > 1 || null);
+  t.is(await node.stop('SIGTERM'), 0);
+});
 
 s3Test(
   'a frozen bucket delays neither writes nor a shutdown, and the chain continues afterward',
