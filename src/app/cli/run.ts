@@ -118,7 +118,7 @@ function superviseNode(
     const advice = adviceFor(failure, check);
     if (failure !== null) log('error', 'exiting after a failure', { reason: explain(failure), advice });
     if (hasStopped && isDamage(failure) && !hasSupervisor && !isSignaled) restart();
-    if (hasStopped) process.exit(failure === null ? 0 : STORE_FAILED);
+    if (hasStopped) exit(failure === null ? 0 : STORE_FAILED);
     // process.exit() would block on the hung disk.
     drainStdio();
     kill();
@@ -161,14 +161,27 @@ function restart(): void {
   process.execve?.(command[0], [...command, ...process.execArgv, ...process.argv.slice(1)], process.env);
 }
 
+/** process.exit() waits for the thread pool, which a backup may have left blocked on a hung mount or a DNS server. */
+function exit(code: number): never {
+  if (process.getActiveResourcesInfo().some((type) => /^(FSReq|CloseReq|GetAddrInfoReq)/.test(type))) {
+    drainStdio();
+    replaceWithExit(code);
+  }
+  process.exit(code);
+}
+
 /** Ends the process without waiting for its threads. */
 function kill(): void {
   process.kill(process.pid, 'SIGKILL');
-  if (process.pid !== 1) return;
-  // A container's first process ignores even a SIGKILL from inside. Replacing its program ends the threads too.
+  // A container's first process ignores even a SIGKILL from inside.
+  if (process.pid === 1) replaceWithExit(137);
+}
+
+/** Replacing the program of a process ends its threads too. */
+function replaceWithExit(code: number): void {
   const command = nodeCommand();
   const env = { ...process.env, NODE_OPTIONS: '' };
-  process.execve?.(command[0], [...command, '--eval', 'process.exit(137)'], env);
+  process.execve?.(command[0], [...command, '--eval', `process.exit(${code})`], env);
 }
 
 /**
