@@ -153,6 +153,8 @@ export class ContinuousBackup implements BackupStats {
 
   async #writeFile(node: Source): Promise<void> {
     const { archive, log } = this.#options;
+    // A complete chain is no failure, and a rest after it would be a gap in the backups that nothing reports.
+    if (this.#chain !== null && this.#chain.files >= this.#chain.maxFiles) this.#nextFullAt = 0;
     if (!(await this.#canContinue(node))) {
       this.#chain = null;
       if (performance.now() < this.#nextFullAt) return;
