@@ -301,6 +301,15 @@ test.serial(
   },
 );
 
+test.serial(
+  "a directory on the node's own disk gets a warning, because it may be an empty mount point",
+  async (t) => {
+    const { node } = await single(t, await temporaryDirectory(t));
+    await nextBackup(node);
+    t.is(node.log.match(/"backups stored locally"/g)?.length, 1);
+  },
+);
+
 test.serial('a directory that hangs does not keep a node from exiting', async (t) => {
   const location = await temporaryDirectory(t);
   const { node } = await single(t, location);
@@ -333,6 +342,15 @@ s3Test(
     t.is((await chainsIn(location)).length, 1);
   },
 );
+
+test.serial('an endpoint without a scheme is reported with the name of its variable', async (t) => {
+  const node = (await spawn(t, 1, 's3://backups')).nodes[0] as NodeProcess;
+  await node.stop('SIGKILL');
+  await node.start(
+    'export AWS_ENDPOINT_URL=127.0.0.1:9 AWS_ACCESS_KEY_ID=example AWS_SECRET_ACCESS_KEY=example',
+  );
+  t.regex(await failureAt(node), /AWS_ENDPOINT_URL must start with http/);
+});
 
 s3Test('a wrong bucket or key is reported with its cause, and without the credentials', async (t) => {
   const node = (await spawn(t, 1, 's3://no-such-bucket')).nodes[0] as NodeProcess;

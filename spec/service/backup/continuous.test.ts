@@ -28,7 +28,13 @@ test('a chain that reaches its length is followed by the next one at once, howev
     service.now += 1;
     done({ ...exported([]), ...(service.now === 1 && { records: slowRecords() }) });
   };
-  const backup = new ContinuousBackup({ archive, interval: 1, retention: HOUR, log: () => {} });
+  const backup = new ContinuousBackup({
+    archive,
+    localPaths: [],
+    interval: 1,
+    retention: HOUR,
+    log: () => {},
+  });
   t.teardown(() => backup.close());
   void backup.run({ service, execute, store } as unknown as Parameters<typeof backup.run>[0]);
   await eventually('a second chain starts', async () => (await chainsOf(archive, store))[1] ?? null, 15_000);

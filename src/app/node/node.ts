@@ -508,7 +508,8 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
 async function openBackup(settings: Settings, log: Log, metrics: Metrics): Promise<ContinuousBackup | null> {
   const { backup: location, backupInterval: interval, backupRetention: retention } = settings;
   if (!location) return null;
-  const backup = new ContinuousBackup({ archive: await openArchive(location), interval, retention, log });
+  const [archive, localPaths] = [await openArchive(location), ['/', settings.data]];
+  const backup = new ContinuousBackup({ archive, localPaths, interval, retention, log });
   metrics.backup = backup;
   return backup;
 }

@@ -333,7 +333,8 @@ async function outdatedNode({ links }: Host, addresses: readonly Address[]): Pro
 function repeatedRestore(membership: Membership, backup: string): ConfigResult {
   const { address: self } = membership;
   if (membership.backup === backup) return { type: 'configured', self, changed: false };
-  const which = membership.backup === undefined ? '' : ', which was created from another backup';
+  const which =
+    membership.backup === undefined ? '' : ', which was created from another backup or with other options';
   const advice = 'A restore needs nodes with empty data directories: see docs/backup.md#restore';
   return {
     type: 'conflict',

@@ -43,9 +43,13 @@ const FAILED_ADVICE =
   'Clients are not affected, and the node keeps trying. See docs/backup.md#when-backups-fail';
 const PRUNE_ADVICE =
   'Backups continue, but the archive grows. Allow the node to delete files, or delete the old ones yourself.';
+const LOCAL_ADVICE =
+  "The backups are on this node's own disk, and would be lost with it. Check that the file system for --backup is mounted.";
 
 export interface ContinuousOptions {
   readonly archive: Archive;
+  /** Paths on the disks that would be lost with this node. */
+  readonly localPaths: readonly string[];
   /** The time between two files, and for how long they are kept, in milliseconds. */
   readonly interval: number;
   readonly retention: number;
@@ -107,10 +111,15 @@ export class ContinuousBackup implements BackupStats {
 
   /** Writes files until `close` is called. It never rejects: failures are logged, and reported in `error`. */
   async run(node: Source): Promise<void> {
-    const { archive, interval } = this.#options;
+    const { archive, interval, localPaths, log } = this.#options;
     const { service } = node;
     // A wrong location is reported right away, even if the node has no cluster yet.
-    await this.#attempt(() => archive.prepare());
+    await this.#attempt(async () => {
+      await archive.prepare();
+      // An empty mount point takes files like any other directory.
+      if (await archive.sharesFileSystemWith?.(localPaths))
+        log('warn', 'backups stored locally', { advice: LOCAL_ADVICE });
+    });
     for (let dueAt = 0; !this.#stopping.signal.aborted; ) {
       const began = performance.now();
       const isEarly = this.#chain !== null && this.error === null && this.#changes.fill >= EARLY_FILL;

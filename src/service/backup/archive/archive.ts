@@ -22,6 +22,8 @@ export interface FolderContents {
 export interface Archive {
   /** Rejects if the location is wrong. Only a node calls it, because it creates a directory that is missing. */
   prepare(): Promise<void>;
+  /** Whether the location is on the same file system as one of these local paths. Only a directory can be. */
+  sharesFileSystemWith?(paths: readonly string[]): Promise<boolean>;
   /** `folder` is empty for the top level, and otherwise ends with a slash. One that doesn't exist is empty. */
   list(folder: string): Promise<FolderContents>;
   /** Resolves once the file is durable. If `content` fails, no file appears. */

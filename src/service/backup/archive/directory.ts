@@ -43,6 +43,14 @@ export class DirectoryArchive implements Archive {
     });
   }
 
+  sharesFileSystemWith(paths: readonly string[]): Promise<boolean> {
+    return this.#run(async () => {
+      const { dev } = await stat(this.#root);
+      for (const path of paths) if ((await stat(path)).dev === dev) return true;
+      return false;
+    });
+  }
+
   async list(folder: string): Promise<FolderContents> {
     const directory = join(this.#root, folder);
     const reading = this.#run(() => readdir(directory, { withFileTypes: true }));

@@ -172,6 +172,8 @@ function statusOf(error: unknown): number | undefined {
 function causeOf(error: unknown): string {
   // If a name has several addresses and none accepts the connection, the error itself has no message.
   if (error instanceof AggregateError) return error.errors.map(explain).join(', ');
+  if ((error as NodeJS.ErrnoException).code === 'ERR_INVALID_URL')
+    return 'the endpoint is not a valid URL. AWS_ENDPOINT_URL must start with http:// or https://';
   const [status, message] = [statusOf(error), explain(error)];
   if (error instanceof S3ServiceException) return `${error.name} (status ${status}): ${message}`;
   return status === undefined ? message : `unexpected response (status ${status}): ${message}`;
