@@ -99,7 +99,7 @@ const FULL: Cluster = {};
 // biome-ignore format: one line per row
 export const TABLE: Readonly<Record<string, Group>> = {
   customers: {
-    description: 'calls of our client for new, two-year-old and hot customers, vs. PostgreSQL',
+    description: 'calls of our client for new customers, those with two years of history and a hot one, vs. PostgreSQL',
     seconds: 12,
     round: 2,
     reportsDisk: true,
@@ -227,13 +227,13 @@ function customers(method: keyof typeof METHODS): Record<string, Row> {
   // biome-ignore format: one line per row
   return {
     [fresh]: { ...own, title: `${method}, new customers`, cluster: {} },
-    [`${method}-old`]: { ...own, title: `${method}, two-year-old customers`, cluster: {}, prepare: ageByTwoYears, prepareSeconds: 15, versus: { [fresh]: null, [other]: null } },
+    [`${method}-old`]: { ...own, title: `${method}, customers with history`, cluster: {}, prepare: ageByTwoYears, prepareSeconds: 15, versus: { [fresh]: null, [other]: null } },
     [other]: { ...common, title: `${method}, PostgreSQL`, peer: billingPostgresql(method), pipeline: 1, isFilled: true },
   };
 }
 
 /**
- * All callers share one two-year-old customer, like the budget of a large organization. At a distance, they are next to the leader,
+ * All callers share one customer with two years of history, like the budget of a large organization. At a distance, they are next to the leader,
  * or to PostgreSQL's primary. That commits one call per round trip however many wait, so more clients would only prolong each round.
  */
 function hotCustomer(method: 'add' | 'withHold'): Record<string, Row> {
