@@ -8,8 +8,8 @@ import test from 'ava';
 import { parseShare, shareOf } from './share.ts';
 
 /**
- * Only for assertions that need all seeds in one run. No share sets it, so CI never runs what depends on it. To choose
- * how much to run, use the functions below.
+ * Only for assertions that need all seeds in one run, and for sizes that take too long for a share. No share sets it, so
+ * CI never runs what depends on it. Otherwise, choose how much to run with the functions below.
  */
 export const isFull = process.env.QUORATE_TESTS === 'full';
 
