@@ -24,7 +24,8 @@ export async function mountedDisk(t: ExecutionContext, type: 'ext4' | 'ramfs') {
   t.teardown(async () => void (await execute('umount', ['--lazy', disk])));
   const rot = async (file: string, text: string) => {
     // This moves the file's block map from the file system's own journal to where debugfs looks for it.
-    for (const action of ['--freeze', '--unfreeze']) await execute('fsfreeze', [action, disk]);
+    // One shell does both, because this process blocks if it writes to LMDB's lock file while the disk is frozen.
+    await execute('sh', ['-c', 'fsfreeze --freeze "$0" && fsfreeze --unfreeze "$0"', disk]);
     const offset = (await readFile(file)).indexOf(text);
     const { stdout } = await execute('debugfs', [
       '-R',
