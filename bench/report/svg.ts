@@ -1,4 +1,4 @@
-/** Renders line charts as SVG. They follow the page's light or dark theme, and need no scripts or fonts. */
+/** Renders line charts and bar charts as SVG. They follow the page's light or dark theme, and need no scripts or fonts. */
 
 export interface Series {
   readonly name: string;
@@ -17,7 +17,15 @@ export interface Chart {
   readonly series: readonly Series[];
 }
 
+export interface BarGroup {
+  readonly title: string;
+  readonly detail: string;
+  /** `color` is a position in the palette. */
+  readonly bars: readonly { readonly name: string; readonly color: number; readonly value: number }[];
+}
+
 const WIDTH = 960;
+const BARS = { margin: 24, top: 48, left: 440, longest: 430, line: 24, padding: 10 };
 const PLOT = { left: 70, top: 48, right: 560, bottom: 400 };
 const HEIGHT = 450;
 const LEGEND = { left: 580, line: 20 };
@@ -27,6 +35,7 @@ const DASHES = ['none', '6 3', '2 3'];
 const STYLE = `
 text { font: 12px system-ui, sans-serif; fill: #222 }
 .title { font-size: 15px; font-weight: 600 }
+.large { font-size: 14px }
 .grid { stroke: #ddd }
 .line { fill: none; stroke-width: 2 }
 @media (prefers-color-scheme: dark) { .page { fill: #16181c } text { fill: #ddd } .grid { stroke: #3a3d42 } }
@@ -35,12 +44,41 @@ text { font: 12px system-ui, sans-serif; fill: #222 }
 
 /** Stacks the charts vertically in one image. */
 export function charts(all: readonly Chart[]): string {
-  const title = `<title>${escaped(all[0]?.title ?? '')}</title>`;
   const drawings = all.map(
     (one, index) => `<g transform="translate(0 ${index * HEIGHT})">\n${drawn(one)}\n</g>`,
   );
-  const box = `viewBox="0 0 ${WIDTH} ${all.length * HEIGHT}"`;
-  return `<svg xmlns="http://www.w3.org/2000/svg" ${box} role="img">${title}<style>${STYLE}</style>\n${drawings.join('\n')}\n</svg>\n`;
+  return image(all[0]?.title ?? '', all.length * HEIGHT, drawings);
+}
+
+/** Horizontal bars, labeled with their values to three significant digits. Each group's longest bar has the full width. */
+export function bars(title: string, groups: readonly BarGroup[]): string {
+  const parts = [text(BARS.margin, 30, title, 'class="title"')];
+  let top = BARS.top;
+  for (const group of groups) {
+    const highest = Math.max(...group.bars.map(({ value }) => value));
+    const baseline = (index: number) => top + BARS.padding + 16 + index * BARS.line;
+    parts.push(
+      line(BARS.margin, top, WIDTH - BARS.margin, top),
+      text(BARS.margin, baseline(0), group.title, 'class="title"'),
+      text(BARS.margin, baseline(1), group.detail, 'class="large"'),
+    );
+    for (const [index, { name, color, value }] of group.bars.entries()) {
+      const [y, width] = [baseline(index), (value / highest) * BARS.longest];
+      const label = value.toLocaleString('en', { maximumSignificantDigits: value < 100 ? 2 : 3 });
+      parts.push(
+        text(BARS.left - 10, y, name, 'class="large" text-anchor="end"'),
+        `<rect x="${BARS.left}" y="${y - 14}" width="${width.toFixed(1)}" height="18" fill="${COLORS[color]}"/>`,
+        text(BARS.left + width + 8, y, label, 'class="large"'),
+      );
+    }
+    top += group.bars.length * BARS.line + 2 * BARS.padding;
+  }
+  return image(title, top, [`<rect class="page" width="${WIDTH}" height="${top}"/>`, ...parts]);
+}
+
+function image(title: string, height: number, parts: readonly string[]): string {
+  const head = `<title>${escaped(title)}</title><style>${STYLE}</style>`;
+  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" role="img">${head}\n${parts.join('\n')}\n</svg>\n`;
 }
 
 function drawn({ title, x, y, series }: Chart): string {
