@@ -55,7 +55,7 @@ const WORKLOADS: readonly Workload[] = [
 
 /** Draws the results in `directory` as SVG. Throws unless they have exactly one measurement of each row. */
 export function headlineChart(directory: string): string {
-  const measurements = globSync('*.jsonl', { cwd: directory })
+  const measurements = globSync('*-{customers,keyspace}.jsonl', { cwd: directory })
     .flatMap((name) => parseResults(readFileSync(join(directory, name), 'utf8')))
     .filter((line) => line.type === 'measurement');
   const rateOf = (row: string) => {
