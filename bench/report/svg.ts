@@ -25,7 +25,7 @@ export interface BarGroup {
 }
 
 const WIDTH = 960;
-const BARS = { margin: 24, top: 48, left: 440, longest: 430, line: 24, padding: 10 };
+const BARS = { margin: 24, top: 48, left: 440, longest: 410, line: 24, padding: 10 };
 const PLOT = { left: 70, top: 48, right: 560, bottom: 400 };
 const HEIGHT = 450;
 const LEGEND = { left: 580, line: 20 };
