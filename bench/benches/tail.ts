@@ -5,6 +5,7 @@ import { otherCode, THIS_CODE } from '../load/code.ts';
 import { CLIENTS, formatCounters, KeySpace } from '../load/key-space.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
 import { loadScript } from '../load/requests.ts';
+import { withQuickAcks } from '../peers/quick-acks.ts';
 import { durableValkey, WAITS } from '../peers/redis.ts';
 import { RespClient } from '../peers/resp.ts';
 import type { Report } from '../report/report.ts';
@@ -14,7 +15,6 @@ import { type Cgroup, formatLimits, type Limits, requireCgroups, withCgroups } f
 import { withEviction } from '../tail/evict.ts';
 import { measure, restart, type Subject } from '../tail/measure.ts';
 import { POLICY, SCRIPT } from '../tail/policy.ts';
-import { withQuickAcks } from '../tail/quick-acks.ts';
 import { formatRate, type Planned, plan } from '../tail/rows.ts';
 import { type Result, reportRatios } from '../tail/targets.ts';
 import {

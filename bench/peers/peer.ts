@@ -6,6 +6,8 @@ export interface Peer<R extends RunningPeer = RunningPeer> {
   readonly name: string;
   /** What the database guarantees for an acknowledged increment, in one sentence. */
   readonly guarantees: string;
+  /** Set if delayed ACKs can stall its replication, so that it is at its best only [without them](quick-acks.ts). */
+  readonly needsQuickAcks?: true;
   /** The installed version. */
   version(): Promise<Version>;
   /** Starts three nodes on free loopback ports with their data in `directory`, and waits until they are ready. */

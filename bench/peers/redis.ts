@@ -89,6 +89,7 @@ function peer(program: Program): Peer<RunningResp> {
     name: `${program.title}, WAITAOF 1 1`,
     guarantees:
       'Flushed to disk on the primary and 1 of 2 replicas; no consensus, so a failover to the other replica loses it.',
+    needsQuickAcks: true,
     version: async () => versionOf(await findProgram(program.name, program.variable), '7.2', 'WAITAOF'),
     start: (directory) => start(directory, program),
   };

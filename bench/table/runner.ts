@@ -1,6 +1,7 @@
 /** Runs rows of the table: starts their servers, warms them up, measures the rows in turn, and verifies their sums. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
+import { explain } from '../../src/base/observe/explain.ts';
 import { DATA_FILE } from '../../src/consensus/store/lmdb-store.ts';
 import { type Bench, type Settings, START_SECONDS, withPeer, withQuorate } from '../benches/bench.ts';
 import { alternate, type Load, type Named } from '../load/alternate.ts';
@@ -15,6 +16,7 @@ import { bytesBetween, votesOf } from '../load/replication.ts';
 import { withPolicies } from '../load/requests.ts';
 import { withTokens } from '../load/tokens.ts';
 import type { SummingPeer } from '../peers/peer.ts';
+import { withQuickAcks } from '../peers/quick-acks.ts';
 import { findProgram } from '../peers/servers.ts';
 import type { Report } from '../report/report.ts';
 import { Certificates } from '../soak/certificates.ts';
@@ -81,12 +83,10 @@ export function benchOf(name: string, group: Group, ids = Object.keys(group.rows
       const other = settings.against === undefined ? null : otherCode(settings.against);
       const results = new Map<string, Merged>();
       for (const rows of groups(await installed(rowsOf(settings), report), ({ phase }) => phase))
-        for (const [name, measured] of await runPhase(rows, other, roundsOf(settings), {
-          group,
-          settings,
-          report,
-        }))
-          results.set(name, measured);
+        await onBestNetwork(rows, report, async () => {
+          const phase = await runPhase(rows, other, roundsOf(settings), { group, settings, report });
+          for (const [name, measured] of phase) results.set(name, measured);
+        });
       for (const row of rowsOf(settings)) compare(row, group, other, results, report);
     },
   };
@@ -109,6 +109,25 @@ async function installed(rows: readonly Row[], report: Report): Promise<Row[]> {
     else report.skipped(row.title, `${row.needs} is not installed`);
   }
   return found;
+}
+
+/**
+ * Turns off delayed ACKs if a peer in `rows` needs that. The rows of a phase share one network, so it applies to all of them.
+ * Where that isn't possible, such as without root, they run with delayed ACKs, and the report says so.
+ */
+async function onBestNetwork(rows: readonly Row[], report: Report, use: () => Promise<void>): Promise<void> {
+  if (!rows.some((row) => isPeer(row) && row.peer.needsQuickAcks)) return use();
+  let hasStarted = false;
+  try {
+    await withQuickAcks(() => {
+      hasStarted = true;
+      return use();
+    });
+  } catch (error) {
+    if (hasStarted) throw error;
+    report.skipped('quick ACKs', `${explain(error).trim()}, so delayed ACKs may stall Redis and Valkey`);
+    await use();
+  }
 }
 
 /** Two starts of the same code can differ by more than most optimizations gain, so versions get several pairs of clusters. */

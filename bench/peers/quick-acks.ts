@@ -1,7 +1,7 @@
 import { closeSync, openSync } from 'node:fs';
-import { run } from '../peers/servers.ts';
+import { loadLibc } from '../load/libc.ts';
 import { NotStarted } from '../resources.ts';
-import { loadLibc } from './libc.ts';
+import { run } from './servers.ts';
 
 const CLONE_NEWNET = 0x4000_0000;
 const ROUTE = 'local 127.0.0.1 dev lo table local proto kernel scope host src 127.0.0.1';
