@@ -124,7 +124,7 @@ spec:
       terminationGracePeriodSeconds: 15
       containers:
         - name: quorate
-          image: quorate:2.0.0
+          image: quorate:2.1.0
           # QUORATE_BACKUP, and the bucket's credentials. It can also set AWS_REGION, AWS_ENDPOINT_URL and QUORATE_BACKUP_RETENTION.
           envFrom:
             - secretRef:
@@ -227,7 +227,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: bootstrap
-      image: quorate:2.0.0
+      image: quorate:2.1.0
       env:
         # Needed only if the nodes require tokens.
         - name: QUORATE_TOKEN
