@@ -42,12 +42,15 @@ const SKELETON = join(root, 'challenge-skel/challenge');
 /** A fixed modification time keeps the archive reproducible. */
 const MTIME = new Date('2026-01-01T00:00:00Z');
 
+/** The archive includes this machine's Node.js and C library. */
+export const CAN_BUILD_ARCHIVE = process.platform === 'linux' && process.arch === 'x64';
+
 /** Writes `target` atomically, so concurrent builds are safe. Returns the SBOM that the archive includes. */
 export async function buildArchive(
   target: string,
   { folder, input, files, plugins = [] }: ArchiveOptions,
 ): Promise<string> {
-  if (process.platform !== 'linux' || process.arch !== 'x64') {
+  if (!CAN_BUILD_ARCHIVE) {
     throw new Error(`the archive can only be built on Linux x64, not on ${process.platform} ${process.arch}`);
   }
   const parts = await Promise.all([program(input, plugins), native()]);

@@ -1,13 +1,13 @@
 /**
  * `npm run release`: builds dist/release with the npm packages of Quorate and its client, the Linux x64 archive,
- * SBOMs and checksums. The build is reproducible on the same machine.
+ * SBOMs and checksums. Other systems build only the packages. The build is reproducible on the same machine.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { buildArchive, type Entry, skeleton } from './archive.ts';
+import { buildArchive, CAN_BUILD_ARCHIVE, type Entry, skeleton } from './archive.ts';
 import { PACKAGE_VERSION, pack } from './pack.ts';
 import { componentsIn, npmRuntime, SBOM_FILE, sbomOf } from './sbom.ts';
 
@@ -57,9 +57,11 @@ npm(client, 'run', 'prepack');
 for (const directory of [root, client]) pack(directory, target);
 const bundled = componentsIn(await readFile(join(root, 'dist', SBOM_FILE), 'utf8'));
 await writeFile(join(target, `quorate-${PACKAGE_VERSION}.cdx.json`), sbomOf([...bundled, ...npmRuntime()]));
-const contents = { folder, input: 'src/app/main.ts', files: await files() };
-const sbom = await buildArchive(join(target, `${folder}.tar.gz`), contents);
-await writeFile(join(target, `${folder}.cdx.json`), sbom);
+if (CAN_BUILD_ARCHIVE) {
+  const contents = { folder, input: 'src/app/main.ts', files: await files() };
+  const sbom = await buildArchive(join(target, `${folder}.tar.gz`), contents);
+  await writeFile(join(target, `${folder}.cdx.json`), sbom);
+} else console.log('Skipped the self-contained archive, which can only be built on Linux x64.');
 
 const sums = (await readdir(target)).sort().map(async (name) => {
   const hash = createHash('sha256').update(await readFile(join(target, name)));
