@@ -522,7 +522,7 @@ test.serial('an import warns if it brings back a counter whose holds the cluster
 
   await fetch(`http://${b.address}/counter/stock`, { method: 'DELETE' });
   t.like(await restore(file, b.address), { skipped: 0, entries: { skipped: 1 } });
-  t.regex(printed.join('\n'), /Warning: .* holds .* --overwrite/);
+  t.regex(printed.join('\n'), /Warning: .* holds .* count again, .* stays reserved .* --overwrite/);
 });
 
 test.serial(

@@ -434,7 +434,8 @@ class Restorer {
     if (created > 0 && this.#hasSkippedHolds && !this.#options.overwrite)
       lines.push(
         "Warning: some holds already existed, and may differ from the backup's. If their counters had been deleted, " +
-          'a retried commit can count again. To replace them, run the import with --overwrite.',
+          'a retried commit can count again, and a hold that has ended since the backup stays reserved until it expires. ' +
+          'To replace them, run the import with --overwrite.',
       );
     if (this.#canUndoErases === false)
       lines.push(
