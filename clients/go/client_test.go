@@ -5,6 +5,7 @@ package quorate
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -338,6 +339,8 @@ func TestNeitherACallersDeadlineNorATLSFailureIsAnOutage(t *testing.T) {
 	untrusted.Config.ErrorLog = log.New(io.Discard, "", 0)
 	untrusted.StartTLS()
 	defer untrusted.Close()
+	// The first handshake would load the system's certificates, which can outlast its timeout under the race detector.
+	must(x509.SystemCertPool())
 	const short, enough = 50 * time.Millisecond, time.Second
 	silent := frozen(t, func() {})
 	for _, one := range []struct {
