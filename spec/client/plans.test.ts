@@ -30,8 +30,9 @@ const cluster = await ProcessCluster.start(3, () => ['--policies', join(director
 test.after.always(() => Promise.all([cluster.dispose(), rm(directory, { recursive: true })]));
 const [updated, outdated, dead] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
 
+// On a busy machine, an attempt that timed out would rightly lose a notice, or make an outcome unknown.
 const clientOf = (nodes = cluster.nodes) =>
-  new Quorate({ nodes: nodes.map(({ url }) => url), timeout: 60_000 });
+  new Quorate({ nodes: nodes.map(({ url }) => url), timeout: 60_000, attemptTimeout: 60_000 });
 const quorate = clientOf();
 test.before(async () => {
   await Promise.all(cluster.nodes.map((node) => clientOf([node]).add('api:first')));
@@ -188,8 +189,7 @@ test.serial('what a policy rules out is known not to be counted', async (t) => {
   await t.throwsAsync(quorate.hold('paid:x', 1), { instanceOf: NoPlan });
   await t.throwsAsync(quorate.addAll([{ name: 'paid:x', amount: 1 }]), { instanceOf: NoPlan });
   await t.throwsAsync(quorate.quota('paid:x'), { code: 'no-plan' });
-  // An attempt that timed out on a busy machine would rightly make these unknown.
-  const patient = new Quorate({ nodes: [updated.url], timeout: 60_000, attemptTimeout: 60_000 });
+  const patient = clientOf([updated]);
   const instanceOf = NotCounted;
   await t.throwsAsync(patient.add('api:x', 1, { window: '1s' }), { instanceOf, code: 'policy-conflict' });
   await t.throwsAsync(patient.set('api:x', 1, { ttl: '1s' }), { instanceOf, code: 'policy-conflict' });

@@ -27,6 +27,8 @@ import { ChainWriter, latestRecords, MemoryArchive, storeId } from './archives.t
 
 const MINUTE = 60_000;
 const FILES = 30;
+/** Each of these seeds has to meet every event. Any one of the additional seeds may miss one by chance. */
+const USUAL_SEEDS = 4;
 /** Some are prefixes of others, so their entries interleave, and the last two differ in UTF-8 and UTF-16 order. */
 const NAMES = ['a', 'ah', 'ak', 'b', 'c', 'd', 'e', '\uffff', '😀'];
 const STORE = storeId('c');
@@ -156,7 +158,7 @@ function* replay<T>(records: readonly T[]): Generator<T, number> {
   return 0;
 }
 
-for (const seed of seeds(4, 40)) {
+for (const seed of seeds(USUAL_SEEDS, 40)) {
   test(`a merged chain equals a full export, with deletes, purges, resyncs and all-or-nothing requests (seed ${seed})`, async (t) => {
     const run = new Run(seed);
     for (let file = 1; file <= FILES; file += 1) {
@@ -165,6 +167,7 @@ for (const seed of seeds(4, 40)) {
       const { time } = run.node;
       t.deepEqual(asOf(time, await latestRecords(run.archive, STORE)), asOf(time, full), `file ${file}`);
     }
+    if (seed > USUAL_SEEDS) return;
     const { fullResyncs, purged, purgedEntries } = run.node.core.stats;
     for (const [what, count] of Object.entries({ ...run.seen, fullResyncs, purged, purgedEntries }))
       t.true(count > 0, `the run has ${what}`);
