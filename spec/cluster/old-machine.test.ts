@@ -1,4 +1,5 @@
 /** A machine that was off during a restore boots on its old disk, and remembers other stores at its peers' addresses. */
+import { rename } from 'node:fs/promises';
 import test, { type ExecutionContext } from 'ava';
 import { backupOf, fileWith } from '../app/cli/backups.ts';
 import { quorate } from '../app/cli/quorate.ts';
@@ -101,6 +102,33 @@ test.serial(
     await expectServing(t, fresh, 7);
   },
 );
+
+test.serial('after a second restore, no node advises wiping a restored node', async (t) => {
+  const { cluster, fresh, old, first } = await afterDisaster(t, 3, await backupOf([]));
+  const [machine] = old as [NodeProcess];
+  const expectAdvice = async () => {
+    const { nodes } = JSON.parse(await says(first, '/config', /"rejection": "/));
+    const { rejection } = nodes.find(({ address }: { address: string }) => address === machine.node);
+    t.regex(rejection, /Stop the one that has the data from before the latest restore/);
+  };
+  t.like(await restore(t, cluster, BACKUP), { code: 0 });
+  await boot(t, old, fresh);
+  await expectAdvice();
+
+  // Once an empty node has joined at that address, each side remembers another store at the other's address.
+  const home = cluster.home(machine);
+  await machine.stop('SIGKILL');
+  await rename(home, `${home}.old`);
+  await machine.start();
+  await says(first, '/readyz', /^ready, 3 of 3/);
+  await expectServing(t, cluster.nodes, 7);
+  await machine.stop('SIGKILL');
+  await cluster.lose(machine);
+  await rename(`${home}.old`, home);
+  await machine.start();
+  await expectAdvice();
+  await expectServing(t, fresh, 10);
+});
 
 slowTest(
   'two old machines of five do not stop a cluster that was restored from an empty backup',

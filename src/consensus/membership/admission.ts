@@ -131,7 +131,7 @@ export class Admission {
     }
     if (current !== null && this.#isFromBeforeRestore(current, hello)) {
       this.claims.note(hello);
-      return { status: FOREIGN, reason: leftBehind(from, current.address) };
+      return { status: FOREIGN, reason: leftBehind(current, hello) };
     }
     const mismatch = current === null ? null : checkMembership(current, hello);
     const peer = current === null ? null : memberNamed(current, id);
@@ -143,8 +143,8 @@ export class Admission {
     const theirs = mismatch ?? checkInstance(cloneDetector.known(id), hello);
     if (theirs !== null) {
       // Both nodes show this reason, and it must not send the operator to wipe the restored one.
-      const isLeftBehind = current !== null && current.backup === undefined && hello.backup !== undefined;
-      return { status: GONE, reason: isLeftBehind ? leftBehind(hello.to, from) : `${from} ${theirs}` };
+      const isRestored = current !== null && hello.backup !== undefined && hello.backup !== current.backup;
+      return { status: GONE, reason: isRestored ? leftBehind(current, hello) : `${from} ${theirs}` };
     }
     const ours = this.#isAboutAnother(hello)
       ? null
@@ -238,7 +238,15 @@ export class Admission {
   }
 }
 
-function leftBehind(old: Address, restored: Address): string {
+/** Advice for two nodes that a restore has put into different clusters. At least one of them was created from a backup. */
+function leftBehind({ address, backup }: Membership, hello: Hello): string {
+  // A hello doesn't tell which of two restores came last, and a wrong guess would send the operator to wipe the current data.
+  if (backup !== undefined && hello.backup !== undefined)
+    return (
+      `${address} and ${hello.from} belong to different clusters, each of which was restored from a backup. ` +
+      'Stop the one that has the data from before the latest restore, move its data directory aside, and start it again'
+    );
+  const [restored, old] = backup === undefined ? [hello.from, address] : [address, hello.from];
   return (
     `${restored} was restored from a backup, and ${old} still has the data of the cluster before the restore. ` +
     `Stop ${old}, move its data directory aside, and start it again`
