@@ -100,7 +100,7 @@ test('missing, half-written or old-format data is not reported as damage', async
   t.regex(await failure('1'), /the last start of this node was interrupted\. Start it again\n$/);
   t.regex(
     await failure('2'),
-    /^quorate: .*2: no node data found\. If this node had data, treat its disk as lost/,
+    /^quorate: .*2: no node data found\. Check the path\. If .* had data, treat its disk as lost/,
   );
   for (const name of ['quorate.sqlite', 'quorate.mdb']) await rm(join(home, name));
   t.regex(await failure('1'), /no node data found/);

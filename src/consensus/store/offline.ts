@@ -128,8 +128,8 @@ async function assertReadable(directory: string): Promise<void> {
   }
   if (names.includes(MANIFEST_FILE) || names.includes(DATA_FILE)) return;
   throw new NoStoreError(
-    `${directory}: no node data found. If this node had data, treat its disk as lost: start the node, then run ` +
-      '`quorate members replace ADDRESS ADDRESS --forget` with its address in both places',
+    `${directory}: no node data found. Check the path. If this is the directory that a member runs on, and it had data, ` +
+      'treat its disk as lost: start the node, then run `quorate members replace ADDRESS ADDRESS --forget` with its address in both places',
   );
 }
 
