@@ -1,14 +1,17 @@
 /** Upgrades three nodes of 2.0.0 one at a time, with customers who have years of usage history. It needs the repository's history. */
+import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../clients/js/src/quorate.ts';
 import { withStoredSnapshot } from '../../src/consensus/store/offline.ts';
 import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import { HISTORY_ID } from '../../src/counter/state/history-entry.ts';
+import { fileWith } from '../app/cli/backups.ts';
 import { checkOut, hasCommit, RELEASE_2_0_0 } from '../check-out.ts';
 import { eventually, NodeProcess, ProcessCluster, toleratePauses } from '../cluster/processes.ts';
 import { isFull } from '../extent.ts';
@@ -151,6 +154,36 @@ upgradeTest('old customers keep identical usage rows through a rolling upgrade f
       [...snapshot.entries()].flatMap(({ id, counter }) => (id === HISTORY_ID ? counter : [])),
   );
   t.deepEqual(moved, [BUSY, LATE]);
+});
+
+upgradeTest('a cluster whose version has risen goes back to 2.0.0 through an export', async (t) => {
+  const { cluster, first, old } = await startOldCluster(t, [0, 100, 200]);
+  const { nodes } = cluster;
+  for (const node of nodes) await install(node, NodeProcess.defaultProgram);
+  await versionRises(nodes);
+  for (const name of NAMES) await succeed(first, 'POST', `/counter/${name}`, '1');
+  await succeed(first, 'PUT', `/counter/${BUSY}/credits/after-the-upgrade`, '7');
+  const view = async () => ({
+    periods: await importedPeriodsAt(first),
+    current: await Promise.all(
+      ['consistent_value', 'usage', 'credits', 'plan', 'activity'].map((part) =>
+        succeed(first, 'GET', `/counter/${BUSY}/${part}`),
+      ),
+    ),
+  });
+  const expected = await view();
+  const file = await fileWith(t, await succeed(first, 'GET', '/export'));
+
+  for (const node of nodes) await node.stop('SIGTERM');
+  for (const node of nodes) {
+    await cluster.lose(node);
+    node.program = old.program;
+    await node.start();
+  }
+  const members = nodes.map(({ node }) => node).join();
+  await promisify(execFile)(process.execPath, [old.program, 'restore', file, '--members', members]);
+  for (const node of nodes) await node.ready();
+  t.deepEqual(await view(), expected);
 });
 
 /** Streams a large response. A report of ended periods needs every member, so it gets a 503 while one is reconnecting. */
