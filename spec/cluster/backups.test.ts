@@ -5,6 +5,7 @@ import { rename, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
+import { timeOf } from '../../dashboard/account.ts';
 import { type Chain, chainsOf, lastOf, storesIn } from '../../src/service/backup/archive/archive.ts';
 import { openArchive } from '../../src/service/backup/archive/open.ts';
 import { fileWith } from '../app/cli/backups.ts';
@@ -188,6 +189,36 @@ test.serial(
     t.like(await view('api:acme'), { activity: { length: 1 } }, 'a later erase hides it again');
   },
 );
+
+test.serial('a customer who was active after an erase comes back as the guide describes', async (t) => {
+  const location = await temporaryDirectory(t);
+  const { node, run } = await single(t, location);
+  const name = 'api:acme';
+  const block = (key: string) =>
+    quorate('override', 'set', name, 'abuse', '--blocked', '--key', key, '--node', node.node);
+  await run('add', name, '9');
+  // `quorate activity` prints whole seconds, so the backup must be at least a second older than the erase.
+  const backedUpAt = Date.parse(await nextBackup(node));
+  await eventually(
+    'a later backup',
+    async () => Date.parse(await nextBackup(node)) > backedUpAt + 1_000 || null,
+  );
+  t.like(await block('first'), { code: 0, errors: '' });
+  await run('reset', name, '--erase');
+  await run('add', name, '3');
+
+  const at = timeOf(new Date(backedUpAt + 1_000));
+  await run('import', location, '--at', at, '--counter', name, '--overwrite');
+  // The backup leaves only 1 of the allowance, so an ordinary increment would be rejected.
+  await run('hold', 'place', name, 'after-erase', '1');
+  await run('hold', 'commit', name, 'after-erase', '3', '--force');
+  t.like(await json(node, `/counter/${name}/usage`), { periods: [{ used: '12' }] });
+
+  t.regex((await block('first')).errors, /^Warning: this key was used before, so nothing was changed/);
+  t.like(await json(node, `/counter/${name}/plan`), { overrides: { length: 0 } });
+  t.like(await block('second'), { code: 0, errors: '' });
+  t.like(await json(node, `/counter/${name}/plan`), { overrides: [{ id: 'abuse' }] });
+});
 
 test.serial('a restore advances the IDs once, and never chooses between two clusters', async (t) => {
   const location = await temporaryDirectory(t);

@@ -2,7 +2,7 @@
 import { grantPathOf, type Integer, type NoteOptions } from './arguments.ts';
 import { serializable } from './json.ts';
 import type { Override, Subscription } from './plans.ts';
-import { integerIn, isReplayed, type Reply } from './reply.ts';
+import { integerIn, isReplayed, markIfDuplicate, type Reply } from './reply.ts';
 import type { Target } from './write.ts';
 
 export interface GrantOptions extends NoteOptions {
@@ -87,13 +87,6 @@ export function grantTarget(name: string, id: string, method: Target['method'], 
   return { name, method, path, headers: {}, key: id, mayRepeat: true, isUrgent: true };
 }
 
-const DUPLICATES = new WeakSet<Grant>();
-
-/** Whether another call had certainly made this change. `replayed` is also true after the call's own retry. */
-export function isDuplicate(grant: Grant): boolean {
-  return DUPLICATES.has(grant);
-}
-
 export function grantOf(reply: Reply): Grant {
   const { name, id, amount, expires, revoked, left, warning } = reply.json;
   const grant = serializable({
@@ -106,8 +99,7 @@ export function grantOf(reply: Reply): Grant {
     replayed: isReplayed(reply),
     ...(typeof warning === 'string' && { warning }),
   });
-  if (grant.replayed && !reply.mayReplayOwnAttempt) DUPLICATES.add(grant);
-  return grant;
+  return markIfDuplicate(grant, reply);
 }
 
 const AMOUNTS = ['amount', 'used', 'expired', 'revoked', 'left', 'total', 'previous', 'value'];

@@ -3,7 +3,7 @@ import { type Bounds, checkOptions, type Integer, instantOf, integerOf, invalid 
 import type { CalendarUnit, Checked, DurationLiteral } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import { jsonReplacer } from './json.ts';
-import type { Reply } from './reply.ts';
+import { markIfDuplicate, type Reply } from './reply.ts';
 
 type LimitText<S extends string> = Checked<S, `${bigint | 'unlimited'}/${DurationLiteral | CalendarUnit}`>;
 
@@ -125,8 +125,9 @@ function bodyOf({ until, ...rest }: Subscription | Override): string {
   );
 }
 
-export function planOf({ json, reason }: Reply): Plan {
+export function planOf(reply: Reply): Plan {
+  const { json, reason } = reply;
   const { name, policy, mode, plan, assignment, overrides, bounds, bill } = json;
   if (typeof policy !== 'string') throw new QuorateError('bad-response', `expected a plan, but ${reason}`);
-  return { name, policy, mode, plan, assignment, overrides, bounds, bill } as Plan;
+  return markIfDuplicate({ name, policy, mode, plan, assignment, overrides, bounds, bill } as Plan, reply);
 }

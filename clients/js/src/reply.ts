@@ -109,6 +109,19 @@ export function isReplayed({ headers, json }: Pick<Reply, 'headers' | 'json'>): 
   return json.replayed === true || headers.get('Idempotent-Replayed') === 'true';
 }
 
+const DUPLICATES = new WeakSet<object>();
+
+/** Returns `result`, for which {@link isDuplicate} then tells where `reply` came from. */
+export function markIfDuplicate<Result extends object>(result: Result, reply: Reply): Result {
+  if (isReplayed(reply) && !reply.mayReplayOwnAttempt) DUPLICATES.add(result);
+  return result;
+}
+
+/** Whether another call had certainly made this change to credits or a plan. A reply is also replayed after the call's own retry. */
+export function isDuplicate(result: object): boolean {
+  return DUPLICATES.has(result);
+}
+
 /** Whether the value comes from a node without a majority. */
 export function isStale(headers: ReplyHeaders): boolean {
   return headers.get('Counter-Stale') !== null;

@@ -18,10 +18,11 @@ export interface Moment {
 /** People think of a restore in minutes, so the seconds are optional. The offset is not, because machines differ in their zones. */
 const TIME = z.union([z.iso.datetime({ offset: true }), z.iso.datetime({ offset: true, precision: -1 })]);
 
-/** `--at` as Unix time in milliseconds, or Infinity without it. */
+/** `--at` as Unix time in milliseconds, or Infinity without it. It may be written as `quorate activity` prints a time. */
 export function parseMoment({ at }: Moment): number {
   if (at === undefined) return Infinity;
-  if (TIME.safeParse(at).success) return Date.parse(at);
+  const time = at.replace(/^(\S+) (\S+) UTC$/, '$1T$2Z');
+  if (TIME.safeParse(time).success) return Date.parse(time);
   throw new Error(`--at must be a time with an offset, such as 2027-02-01T09:30:00Z; got ${quote(at)}`);
 }
 

@@ -1,5 +1,6 @@
 /** `quorate credits grant`, `revoke` and `show`, and `quorate activity`. */
-import { type Grant, isDuplicate } from '../../../clients/js/src/credits.ts';
+import type { Grant } from '../../../clients/js/src/credits.ts';
+import { isDuplicate } from '../../../clients/js/src/reply.ts';
 import { ACTIVITY_HEADINGS, activityRow, GRANT_HEADINGS, grantRow } from '../../../dashboard/account.ts';
 import { type Print, type RequestOptions, withClient } from './counters.ts';
 import { table } from './output.ts';

@@ -8,7 +8,7 @@ import {
   type Subscription,
   type Usage,
 } from '../../../clients/js/src/quorate.ts';
-import { PLAN_UNKNOWN } from '../../../clients/js/src/reply.ts';
+import { isDuplicate, PLAN_UNKNOWN } from '../../../clients/js/src/reply.ts';
 import { OVERRIDE_HEADINGS, overrideRow } from '../../../dashboard/account.ts';
 import {
   factsOf,
@@ -108,6 +108,11 @@ function tablesOf(plan: Plan): string[][][] {
 
 function printPlan(plan: Plan, print: Print): void {
   print(withTables('', tablesOf(plan)).trimStart(), plan);
+  // The earlier change may have been undone since, for example by an import.
+  if (isDuplicate(plan))
+    console.error(
+      'Warning: this key was used before, so nothing was changed. To repeat the change, use a new key.',
+    );
 }
 
 /** Answers "why are this customer's calls rejected?" */
