@@ -23,8 +23,9 @@ export async function buyAll(urls: readonly string[], sale: Sale, clients: numbe
     }
   };
   const rejections = await Promise.all(Array.from({ length: clients }, (_, client) => buy(client)));
+  // If a retry gets the rejection as a replay, the reason is within a longer message.
   const wrong = rejections.find(
-    ({ text }) => !text.startsWith('the value is 0: adding -1 would go below min=0'),
+    ({ text }) => !text.includes('the value is 0: adding -1 would go below min=0'),
   );
   if (wrong !== undefined)
     throw new InvariantViolation(`a purchase was rejected for the wrong reason: ${wrong.text}`);
