@@ -240,7 +240,7 @@ test.serial('a restore advances the IDs once, and never chooses between two clus
   t.regex((await restore('--at', '2020-01-01T00:00Z')).errors, /no backup that old. The earliest is from/);
   t.regex((await restore('--at', '2020-01-01 00:00')).errors, /--at must be a time with an offset/);
   t.regex(
-    (await restore('--at', moment, '--advance', 'id/=5')).errors,
+    (await restore('--cluster', id, '--at', moment, '--advance', 'id/=5')).errors,
     /no counter in the backup starts with/,
   );
   t.like(await json(node, '/config'), { epoch: 0 });

@@ -37,13 +37,39 @@ test('a backup is read back unchanged, wherever its chunks are split', async (t)
   t.notRegex(backup.toString(), /[\r\u2028]/, 'other tools split lines at these');
 });
 
+test('a backup that an editor or a transfer has saved again is read like the original', async (t) => {
+  const text = backup.toString();
+  const crlf = text.replaceAll('\n', '\r\n');
+  const { sha256 } = JSON.parse(trailer);
+  for (const saved of [
+    crlf,
+    `\ufeff${text}`,
+    `${text}\n`,
+    `\ufeff${crlf}\r\n`,
+    text.trimEnd(),
+    `\n${text}`,
+  ]) {
+    const parser = new BackupParser();
+    const bytes = [...Buffer.from(saved)].map((byte) => Buffer.of(byte));
+    t.deepEqual(await Array.fromAsync(parser.records(bytes)), RECORDS);
+    t.like(parser.summary, { sha256 }, 'an interrupted restore can continue with either file');
+  }
+  t.is(await defectOf('\ufeff', header.slice(0, 9)), 'truncated');
+});
+
+test('the error for a backup in UTF-16 names the encoding', async (t) => {
+  const marked = Buffer.from(`\ufeff${backup}`, 'utf16le');
+  for (const saved of [marked, marked.subarray(2), Buffer.from(marked).swap16()])
+    await t.throwsAsync(Array.fromAsync(new BackupParser().records([saved])), { message: /UTF-16/ });
+});
+
 test('truncation at any byte is detected', async (t) => {
-  for (let length = 0; length < backup.length; length += 1)
+  for (let length = 0; length < backup.length - 1; length += 1)
     t.is(await defectOf(backup.subarray(0, length)), 'truncated', `${length} bytes`);
 });
 
 test('a flipped bit in any byte is detected', async (t) => {
-  for (const [at, byte] of backup.entries())
+  for (const [at, byte] of backup.subarray(0, -1).entries())
     t.not(await defectOf(Buffer.from(backup.with(at, byte ^ (1 << (at % 8))))), null, `byte ${at}`);
 });
 
@@ -56,7 +82,6 @@ test('missing, repeated, reordered and appended lines are detected', async (t) =
     [backup, backup],
     [header, first, backup],
     [backup, 'x'],
-    [header, '\n', first, second, third, trailer],
     [sealed(header, '{"name":"a","value":"1","holds":[]}\n')],
     [sealed(header, '{"name":"a","value":"1.5"}\n')],
   ])

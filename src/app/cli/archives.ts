@@ -39,8 +39,8 @@ async function findClusters(archive: Archive, id: string | undefined): Promise<C
 }
 
 /**
- * The only cluster that has a backup at or before `at`. It never chooses between several: after a total loss, an orchestrator
- * may have created an empty cluster, whose backups are then the latest.
+ * The archive's only cluster, or the one with this ID. It never chooses between several, not even by the time: after a total loss, the
+ * latest backups may be those of a cluster that was created empty, and a time before the live cluster's first file would select another's.
  */
 export async function chooseCluster(
   archive: Archive,
@@ -48,18 +48,35 @@ export async function chooseCluster(
   at: number,
 ): Promise<ClusterBackups> {
   const all = await findClusters(archive, id);
-  const [first, ...others] = all.filter(({ earliest }) => earliest <= at);
-  if (first === undefined)
-    throw new Error(`it has no backup that old. The earliest is from ${formatTime(all[0]?.earliest ?? 0)}`);
-  if (others.length === 0) return first;
+  refuseFuture(at, all);
+  const [only] = all as [ClusterBackups];
+  if (all.every(({ earliest }) => at < earliest))
+    throw new Error(`it has no backup that old. The earliest is from ${formatTime(only.earliest)}`);
+  if (all.length === 1) return only;
   const choices = [];
-  for (const cluster of [first, ...others]) {
-    const latest = await cluster.momentAt(at);
-    const [{ time }, header] = [lastOf(latest), await cluster.headerOf(latest)];
-    const size = header === null ? 'damaged' : `about ${plural(header.size, 'record')}`;
-    choices.push(['', `--cluster ${cluster.id}`, `${formatTime(time)}, ${ago(time)} ago`, size]);
-  }
-  throw new Error(`it has backups of ${choices.length} clusters. Choose one of them:\n${table(choices)}`);
+  for (const cluster of all) choices.push(['', `--cluster ${cluster.id}`, ...(await choiceOf(cluster, at))]);
+  throw new Error(`it has backups of ${all.length} clusters. Choose one of them:\n${table(choices)}`);
+}
+
+/** A time in the future would select the latest backup, which has the very mistake that `--at` is meant to undo. */
+function refuseFuture(at: number, clusters: readonly ClusterBackups[]): void {
+  const now = Date.now();
+  // This machine's clock may be behind those of the nodes.
+  const isReached = ({ chains }: ClusterBackups) => chains.some((chain) => at <= lastOf(chain).time);
+  if (at === Infinity || at <= now || clusters.some(isReached)) return;
+  throw new Error(
+    `--at ${formatTime(at)} is in the future, because it is ${formatTime(now)} now. "Z" means UTC, so give a local time its offset ` +
+      'instead, as in 2027-02-01T18:30:00+09:00. For the latest backup, omit --at',
+  );
+}
+
+/** What `--cluster` would select. */
+async function choiceOf(cluster: ClusterBackups, at: number): Promise<string[]> {
+  if (at < cluster.earliest) return [`nothing before ${formatTime(cluster.earliest)}`, ''];
+  const latest = await cluster.momentAt(at);
+  const [{ time }, header] = [lastOf(latest), await cluster.headerOf(latest)];
+  const size = header === null ? 'damaged' : `about ${plural(header.size, 'record')}`;
+  return [`${formatTime(time)}, ${ago(time)} ago`, size];
 }
 
 export interface BackupsOptions extends Pick<Moment, 'cluster'> {

@@ -1,13 +1,14 @@
 /** `quorate export`: writes a backup of all counters. */
 
 import { randomUUID } from 'node:crypto';
-import { createWriteStream, rmSync } from 'node:fs';
+import { createWriteStream, fstatSync, rmSync } from 'node:fs';
 import { open as openFile, realpath, rename, stat } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
 import { dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
 import type { StreamedResponse } from '../../base/net/http-client.ts';
+import { makePrivate, PRIVATE_MODE } from '../../base/runtime/private-file.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
 import { foundersOf } from '../../consensus/cluster/membership.ts';
 import { syncDirectory } from '../../consensus/store/directory.ts';
@@ -95,9 +96,10 @@ async function save(file: File, output: string | undefined): Promise<Exported['s
 
 /** Writes to stdout, or replaces the file `output` once `content` is complete. */
 export function writeOutput(content: File, output: string | undefined): Promise<void> {
-  return output === undefined
-    ? pipeline(content, process.stdout, { end: false }).catch(explainClosed)
-    : replaceFile(output, content);
+  if (output !== undefined) return replaceFile(output, content);
+  // The shell has created or emptied such a file for this output. One that it appends to serves other purposes too.
+  if (fstatSync(process.stdout.fd).size === 0) makePrivate(process.stdout.fd);
+  return pipeline(content, process.stdout, { end: false }).catch(explainClosed);
 }
 
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
@@ -117,7 +119,7 @@ async function replaceFile(output: string, content: File): Promise<void> {
   };
   for (const signal of SIGNALS) process.once(signal, interrupted);
   try {
-    const file = await openFile(part, 'wx', previous?.mode);
+    const file = await openFile(part, 'wx', PRIVATE_MODE);
     await pipeline(content, file.createWriteStream({ flush: true }));
     await rename(part, path);
     await syncDirectory(dirname(path));

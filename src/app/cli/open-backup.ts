@@ -8,6 +8,7 @@ import { ago } from '../../../dashboard/format.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { unlessGiven } from '../../base/runtime/node-command.ts';
+import { PRIVATE_MODE } from '../../base/runtime/private-file.ts';
 import { governYoungGeneration } from '../../base/runtime/young-generation.ts';
 import { lastOf } from '../../service/backup/archive/archive.ts';
 import { mergedChain } from '../../service/backup/archive/chain.ts';
@@ -34,6 +35,8 @@ export interface OpenBackup {
   readonly summary: Summary;
   /** Set if it is from an archive: the `--at` that selects it again. */
   readonly moment?: string;
+  /** Set if it is from an archive: the `--cluster` that selects it again. */
+  readonly cluster?: string;
   /** Reads the selected records again from the start. */
   records(onInvalid?: OnInvalid): AsyncIterableIterator<BackupRecord>;
 }
@@ -163,7 +166,7 @@ class Filter {
   }
 }
 
-type Opened = Pick<OpenBackup, 'summary' | 'moment'> & { readonly chunks: () => Chunks };
+type Opened = Pick<OpenBackup, 'summary' | 'moment' | 'cluster'> & { readonly chunks: () => Chunks };
 
 /** Merges a chain on the fly, each time that it is read, so it needs no space for a copy. */
 async function openMoment(
@@ -180,7 +183,7 @@ async function openMoment(
   const chunks = () => mergedChain(archive, chain, filter.has);
   const moment = formatTime(lastOf(chain).time);
   try {
-    return { chunks, moment, summary: await filter.verify(chunks()) };
+    return { chunks, moment, cluster: cluster.id, summary: await filter.verify(chunks()) };
   } catch (error) {
     if (!(error instanceof InvalidBackup)) throw error;
     // The merged backup can fail before the damaged file has shown its checksum.
@@ -219,7 +222,7 @@ async function openFile(
     return { chunks: () => chunksOf(file), summary: await filter.verify(chunksOf(file)) };
   const temporary = join(tmpdir(), `quorate-import-${randomUUID()}`);
   const copy = files.use(
-    await open(temporary, 'wx+', 0o600).catch((cause: unknown) => {
+    await open(temporary, 'wx+', PRIVATE_MODE).catch((cause: unknown) => {
       throw new Error('reading a pipe needs a temporary file; set TMPDIR to a writable directory', { cause });
     }),
   );

@@ -83,7 +83,8 @@ async function run(
       .then(() => open(nodes, members, backup))
       .catch((error: Error) => {
         // If the archive's cluster is still running, as in a rehearsal, its latest moment will have changed.
-        const same = chosen.moment === undefined ? '' : `, with --at ${chosen.moment}`;
+        const same =
+          chosen.moment === undefined ? '' : `, with --cluster ${chosen.cluster} --at ${chosen.moment}`;
         const advice = `The cluster serves no client until the restore has finished, so run the command again${same}.`;
         throw new CommandFailure(`${error.message}\n${advice}`, 'unknown');
       });

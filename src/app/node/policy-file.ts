@@ -96,6 +96,6 @@ function saverOf(copy: string, log: Log) {
 async function replace(file: string, text: string | null): Promise<void> {
   if (text === null) return rm(file, { force: true });
   if (text === (await readFile(file, 'utf8').catch(() => null))) return;
-  await writeFile(`${file}.new`, text, { flush: true });
+  await writeFile(`${file}.new`, text, { flush: true, mode: 0o600 });
   await rename(`${file}.new`, file);
 }

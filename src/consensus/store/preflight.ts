@@ -15,11 +15,11 @@ const PAGE_BYTES = 4_096;
 const OVERHEAD_BYTES = 16_777_216;
 const SQLITE_IOERR_SHMMAP = 5_386;
 
-/** Throws a NoStoreError unless LMDB can open `file`, which this process must not have open. Creates missing files as LMDB would. */
+/** Throws a NoStoreError unless LMDB can open `file`, which this process must not have open. Creates missing files, which LMDB would let others read. */
 export function assertOpenable(file: string, readOnly: boolean, addressSpace = freeAddressSpace()): void {
   const opened = new DisposableStack();
   const open = (path: string, flags: number) => {
-    const descriptor = opened.adopt(fs.openSync(path, flags, 0o664), fs.closeSync);
+    const descriptor = opened.adopt(fs.openSync(path, flags, 0o600), fs.closeSync);
     const stats = fs.fstatSync(descriptor);
     if (!stats.isFile()) throw new Error(`${path} is not a regular file`);
     return { descriptor, ...stats };

@@ -118,12 +118,21 @@ export class InvalidBackup extends Error {
 const ONLY_CHANGES =
   'the file has only the changes since the previous one. Name the directory or the bucket that --backup was given instead';
 
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const utf8 = new TextDecoder('utf-8', { fatal: true });
+
+/** The line as it was written, before an editor or a transfer added a byte order mark or a carriage return. Null unless it is UTF-8. */
+function textOf(line: Buffer): string | null {
+  try {
+    return utf8.decode(line).trim();
+  } catch {
+    return null;
+  }
+}
 
 /** Undefined if the line is not JSON. */
-function parseLine(bytes: Buffer): unknown {
+function parseLine(text: string | null): unknown {
   try {
-    return bytes.length > MAX_BACKUP_LINE_BYTES ? undefined : JSON.parse(utf8.decode(bytes));
+    return JSON.parse(text ?? '');
   } catch {
     return undefined;
   }
@@ -146,7 +155,8 @@ export class BackupParser {
   readonly #hash = createHash('sha256');
   readonly #onInvalid: OnInvalid | undefined;
   #lines = 0;
-  #version = VERSION;
+  /** Null until the header has been read. */
+  #version: number | null = null;
   /** The last counter's name, or the last entry's name and ID. */
   #lastKey = '';
   #isComplete = false;
@@ -186,40 +196,43 @@ export class BackupParser {
     return records;
   }
 
-  /** `bytes` include the newline. Returns null for the header and the trailer. */
+  /** Returns null for a blank line, the header and the trailer. */
   #line(bytes: Buffer): BackupRecord | null {
     this.#lines += 1;
+    const text = bytes.length > MAX_BACKUP_LINE_BYTES ? null : textOf(bytes);
+    if (text === '') return null;
     if (this.#isComplete) throw this.#corrupt('data after the trailer; import one backup at a time');
-    const json = parseLine(bytes);
+    const json = parseLine(text);
     let record: BackupRecord | null = null;
-    if (this.#lines === 1) {
+    if (this.#version === null) {
       this.#version = versionIn(json);
       Object.assign(this.summary, this.#parse(BackupHeader, json));
       if (this.summary.previous !== undefined) throw new InvalidBackup('not-a-backup', ONLY_CHANGES);
-    } else if (typeof json !== 'object' || json === null) throw this.#corrupt('expected a JSON object');
+    } else if (typeof json !== 'object' || json === null)
+      throw this.#corrupt('expected a JSON object in UTF-8');
     else if ('format' in json) throw this.#corrupt('another backup starts before the trailer of this one');
     else if ('sha256' in json) this.#trailer(json);
     else record = isEntry(json) ? this.#entry(json) : this.#counter(json);
-    this.#hash.update(bytes);
+    this.#hash.update(`${text}\n`);
     return record;
   }
 
+  /** The last line may lack its newline. If it is only the start of a line, the file was cut off. */
   #end(): void {
-    const rest = this.#rest;
-    if (this.#isComplete) {
-      if (rest.length > 0) this.#line(rest);
-      return;
-    }
+    const text = textOf(this.#rest);
     const start = `{"format":"${BACKUP_FORMAT}"`;
-    if (this.#lines === 0 && !start.startsWith(rest.toString('latin1', 0, start.length))) this.#line(rest);
+    const isForeign =
+      this.#version === null && !(text !== null && start.startsWith(text.slice(0, start.length)));
+    if (this.#isComplete || isForeign || parseLine(text) !== undefined) this.#line(this.#rest);
+    if (this.#isComplete) return;
     const where =
-      this.#lines === 0 && rest.length === 0 ? 'it is empty' : 'it ends without a complete trailer';
+      this.#version === null && text === '' ? 'it is empty' : 'it ends without a complete trailer';
     throw new InvalidBackup('truncated', `the backup is truncated: ${where}`);
   }
 
   #converted(json: object): object {
     const time = Date.parse(this.summary.createdAt) || 0;
-    return converted(json, { version: this.#version, time, onInvalid: this.#onInvalid });
+    return converted(json, { version: this.#version ?? VERSION, time, onInvalid: this.#onInvalid });
   }
 
   #counter(json: object): CounterRecord {
@@ -287,6 +300,6 @@ function versionIn(json: unknown): number {
   }
   throw new InvalidBackup(
     'not-a-backup',
-    'the file is not a Quorate backup, or its beginning is missing. If it is compressed, decompress it first',
+    'the file is not a Quorate backup, or its beginning is missing. If it is compressed, decompress it first. If it was saved as UTF-16, convert it to UTF-8',
   );
 }

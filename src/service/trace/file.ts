@@ -1,5 +1,6 @@
 /** Writes a node's trace to a file, as one line of JSON per event. events.ts defines the events. */
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
+import { makePrivate, PRIVATE_MODE } from '../../base/runtime/private-file.ts';
 
 /** Bytes buffered before a write. */
 const BUFFER_BYTES = 65_536;
@@ -40,8 +41,9 @@ export class TraceFile {
   constructor(options: TraceFileOptions) {
     this.#options = options;
     this.#time = options.time ?? monotonicMs;
-    this.#descriptor = openSync(options.file, 'a+');
+    this.#descriptor = openSync(options.file, 'a+', PRIVATE_MODE);
     const { name, clock } = cutTornLine(options.file, this.#descriptor);
+    makePrivate(this.#descriptor);
     this.#after = name;
     this.#clock = clock;
   }

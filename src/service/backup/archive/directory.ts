@@ -1,8 +1,9 @@
 /** An archive in a directory, which is usually mounted from another machine. */
 import { constants } from 'node:fs';
-import { access, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
+import { access, chmod, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
+import { PRIVATE_MODE } from '../../../base/runtime/private-file.ts';
 import { syncDirectory } from '../../../consensus/store/directory.ts';
 import { Watchdog } from '../../../consensus/store/watchdog.ts';
 import type { Archive, FolderContents } from './archive.ts';
@@ -13,8 +14,9 @@ const TIMEOUT_MS = 20_000;
 const BYTES_PER_FLUSH = 4_194_304;
 /** The file in a store's folder that is being written. The name is fixed, so the next file replaces what a crash has left. */
 const PART = 'upload.part';
-/** The location itself is private if a node has created it. Otherwise, the umask decides whether a group shares the files. */
-const MODES = { location: 0o700, folder: 0o770, file: 0o660 };
+const MODES = { location: 0o700, folder: 0o770, sharedFile: 0o660 };
+/** Files are private, unless the operator has given the location to a group with this bit, for nodes whose user IDs differ. */
+const SETGID = 0o2000;
 
 export class DirectoryArchive implements Archive {
   readonly #root: string;
@@ -110,7 +112,10 @@ export class DirectoryArchive implements Archive {
   }
 
   async #write(path: string, content: AsyncIterable<Buffer>): Promise<void> {
-    const file = await this.#run(() => open(path, 'w', MODES.file));
+    const isShared = ((await this.#run(() => stat(this.#root))).mode & SETGID) !== 0;
+    // A file that a crash has left would keep its mode.
+    if (!isShared) await this.#run(() => chmod(path, PRIVATE_MODE).catch(() => {}));
+    const file = await this.#run(() => open(path, 'w', isShared ? MODES.sharedFile : PRIVATE_MODE));
     try {
       let unflushed = 0;
       for await (const chunk of content) {
