@@ -3,8 +3,9 @@ import test from 'ava';
 import fc from 'fast-check';
 import { MAX_NAME_BYTES, MAX_POLICIES } from '../../../src/base/limits.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
-import { namePart, ruleFor } from '../../../src/counter/policy/patterns.ts';
+import { namePart, parsePattern, ruleFor } from '../../../src/counter/policy/patterns.ts';
 import { type Policies, ruleOf } from '../../../src/counter/policy/policies.ts';
+import { nameMistake, prefixMistake } from '../../../src/counter/policy/prefixes.ts';
 import { counterName } from '../../../src/protocols/grpc/descriptors.ts';
 import { rateLimitClient } from '../../protocols/grpc/rate-limit-client.ts';
 import { serveGrpc } from '../../protocols/grpc/serve.ts';
@@ -162,6 +163,10 @@ test('the suggested rule matches its descriptor, whatever the domain and the ent
     fc.property(bytes.map(namePart), entries, (domain, entries) => {
       const keys = entries.map(({ key }) => namePart(key));
       const rule = ruleFor(domain, keys);
+      // The file rejects a rule that looks like a mistake of copying.
+      const text = Object.values(rule).join().replaceAll('%2A', '_');
+      const start = 'name' in rule ? (parsePattern(rule.name).keys[0] ?? '').replaceAll('*', '_') : text;
+      fc.pre(nameMistake(text) === null && prefixMistake(start) === null);
       fields.add(Object.keys(rule).join());
       const policies = fileOf({ rule });
       return policies.match(counterName(domain, entries, policies))?.name === 'rule';

@@ -21,10 +21,13 @@ import {
   checkCount,
   DURATION_PATTERN,
   DURATION_SCHEMA,
+  digitsIn,
   duration,
   INTEGER_SCHEMA,
   InvalidBounds,
   integer,
+  isWord,
+  millisecondsIn,
   parseInstant,
   type Syntax,
   spanOf,
@@ -89,8 +92,15 @@ interface Rate {
   readonly length: number;
 }
 
-const AMOUNT_PER_PERIOD = /^([0-9]+|unlimited)\/([^/]*)$/;
-const WEEKDAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
+const AMOUNT_PER_PERIOD = /^ *([0-9][0-9,_.]*|unlimited)(?: ?\/ ?| per )([^/]*)$/i;
+const UNIT_BY_WORD = new Map<string, CalendarUnit>([
+  ...CALENDAR_UNITS.flatMap((unit) => [[unit, unit] as const, [`${unit}s`, unit] as const]),
+  ['hr', 'hour'],
+  ['mo', 'month'],
+  ['yr', 'year'],
+]);
+const WEEKDAY_NAMES = ['monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday', 'sunday'];
+const WEEKDAYS = WEEKDAY_NAMES.map((name) => name.slice(0, 3));
 const ANCHOR_HELP =
   'start of the billing cycle: a time such as 2027-03-15T18:30:00Z, a day of the month (1 to 31), or a weekday (mon to sun)';
 const WARN_HELP = 'report the write that reaches this share of a limit, such as 80% (repeatable)';
@@ -109,7 +119,7 @@ export const FIELDS = {
     },
   }),
   max: field('<value>', {
-    parse: (text, name) => (text === 'unlimited' ? UNLIMITED : integer(text, name)),
+    parse: parseSize,
     type: 'bigint',
     format: formatSize,
     query: {
@@ -139,7 +149,7 @@ export const FIELDS = {
   }),
   expire: field('<duration>', {
     parse: (text, name): Expiry =>
-      text === 'never' ? { type: 'never' } : { type: 'idle', time: duration(text, name) },
+      isWord(text, 'never') ? { type: 'never' } : { type: 'idle', time: duration(text, name) },
     query: {
       help: "reset the counter's TTL to this duration, or remove it with 'never'",
       description:
@@ -152,14 +162,16 @@ export const FIELDS = {
   limit: list('<amount/period>', MAX_LIMITS, {
     parse(text, name): ParsedLimit {
       const [, max, per = ''] = AMOUNT_PER_PERIOD.exec(text) ?? [];
-      const unit = CALENDAR_UNITS.find((one) => one === per);
-      if (max === undefined || (unit === undefined && /^[a-z]+$/i.test(per)))
+      const unit = UNIT_BY_WORD.get(per.trim().toLowerCase());
+      const isUnknown =
+        unit === undefined && Number.isNaN(millisecondsIn(counted(per))) && /^[a-z]+$|month|year/i.test(per);
+      if (max === undefined || isUnknown)
         throw new InvalidBounds(
           `limit must be an amount and a duration, like 100/60s, or an amount per ${CALENDAR_UNITS.join(', ')}; got ${quote(text)}`,
         );
       return {
-        max: max === 'unlimited' ? UNLIMITED : integer(max, name),
-        period: unit ?? duration(per, 'the window of a limit'),
+        max: parseSize(max, name),
+        period: unit ?? duration(counted(per), 'the window of a limit'),
       };
     },
     format: ({ max, period }) =>
@@ -211,14 +223,12 @@ export const FIELDS = {
     // A number is the anchor of the monthly limit, and a weekday that of the weekly one.
     parse(text): Anchor {
       const unit = /^[0-9]{1,2}$/.test(text) ? 'month' : 'week';
-      const day = unit === 'month' ? Number(text) : WEEKDAYS.indexOf(text.toLowerCase()) + 1;
+      const day =
+        unit === 'month'
+          ? Number(text)
+          : WEEKDAY_NAMES.findIndex((one) => isWord(text, one) || isWord(text, one.slice(0, 3))) + 1;
       if (day >= 1 && day <= lastAnchorOf(unit)) return { unit, day };
-      // A query decodes the plus sign of an offset as a space.
-      return parseInstant(
-        text.replace(' ', '+'),
-        'anchor',
-        `a day of the month from 1 to 31, one of ${WEEKDAYS.join(', ')}`,
-      );
+      return parseInstant(text, 'anchor', `a day of the month from 1 to 31, one of ${WEEKDAYS.join(', ')}`);
     },
     format: (anchor) => `${anchorJson(anchor)}`,
     query: {
@@ -248,8 +258,8 @@ export const FIELDS = {
   rate: field('<amount/period>', {
     parse(text, name): Rate {
       const [, amount, per = ''] = AMOUNT_PER_PERIOD.exec(text) ?? [];
-      const count = amount === undefined || amount === 'unlimited' ? 0n : integer(amount, name);
-      if (count >= 1n) return { count, length: duration(per, 'the period of rate') };
+      const count = amount === undefined || isWord(amount, 'unlimited') ? 0n : integer(amount, name);
+      if (count >= 1n) return { count, length: duration(counted(per), 'the period of rate') };
       throw new InvalidBounds(
         `rate must be an amount of at least 1 and a duration, like 10/1s; got ${quote(text)}`,
       );
@@ -319,8 +329,7 @@ export const FIELDS = {
   }),
   overage: field('<amount>', {
     parse(text, name): bigint {
-      if (text === 'unlimited') return UNLIMITED;
-      if (/^[0-9]+$/.test(text)) return integer(text, name);
+      if (isWord(text, 'unlimited') || /^[0-9]/.test(digitsIn(text) ?? '')) return parseSize(text, name);
       throw new InvalidBounds(`overage must be an amount of at least 0, or unlimited; got ${quote(text)}`);
     },
     type: 'bigint',
@@ -335,7 +344,7 @@ export const FIELDS = {
   }),
   lowBalance: field('<amount>', {
     parse(text, name): bigint {
-      if (/^0*[1-9][0-9]*$/.test(text)) return integer(text, name);
+      if (/^0*[1-9]/.test(digitsIn(text) ?? '')) return integer(text, name);
       throw new InvalidBounds(`lowBalance must be an amount of at least 1; got ${quote(text)}`);
     },
     type: 'bigint',
@@ -349,7 +358,7 @@ export const FIELDS = {
   }),
   blocked: field('<boolean>', {
     parse(text): boolean {
-      if (text === 'true' || text === 'false') return text === 'true';
+      if (isWord(text, 'true') || isWord(text, 'false')) return isWord(text, 'true');
       throw new InvalidBounds(`blocked must be true or false; got ${quote(text)}`);
     },
     type: 'boolean',
@@ -387,6 +396,15 @@ export const SUBSCRIPTION_FIELDS = having('subscription');
 export const CYCLE = SUBSCRIPTION_FIELDS.filter(({ subscription }) => subscription.isCycle);
 export const PHASE_FIELDS = SUBSCRIPTION_FIELDS.filter((one) => !CYCLE.includes(one));
 export const SIZES = SUBSCRIPTION_FIELDS.filter(({ subscription }) => subscription.isSize);
+
+function parseSize(text: string, name: string): bigint {
+  return isWord(text, 'unlimited') ? UNLIMITED : integer(text, name);
+}
+
+/** In `10/s`, the period is one second. */
+function counted(period: string): string {
+  return /^[a-z]/i.test(period) ? `1${period}` : period;
+}
 
 function formatSize(amount: bigint): string {
   return amount === UNLIMITED ? 'unlimited' : `${amount}`;

@@ -1,16 +1,6 @@
 /** Parses the policy file (docs/policies.md). A large one takes a second, so nodes use `loadPolicies` instead. */
 import { hash } from 'node:crypto';
-import {
-  type Document,
-  isAlias,
-  isMap,
-  isNode,
-  isScalar,
-  isSeq,
-  LineCounter,
-  parseDocument,
-  visit,
-} from 'yaml';
+import { LineCounter, parseDocument } from 'yaml';
 import * as z from 'zod';
 import { MAX_NAME_BYTES, MAX_PLANS, MAX_POLICIES } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
@@ -20,7 +10,7 @@ import { POLICY_MODES } from '../limits/policy.ts';
 import { NAME } from './assignment.ts';
 import { checkLongestLimit, HOW_TO_SELL_A_YEAR } from './bounds.ts';
 import { FIELDS, type Fields, fieldsJson, PLAN_FIELDS, parseFields, SUBSCRIPTION_FIELDS } from './fields.ts';
-import { ambiguity, filled, parsePattern, patternText, shapeOf, valuesIn } from './patterns.ts';
+import { ambiguity, filled, type Pattern, parsePattern, patternText, shapeOf, valuesIn } from './patterns.ts';
 import {
   type DefinedPolicy,
   type Definition,
@@ -31,20 +21,10 @@ import {
   ruleOf,
   type WithPattern,
 } from './policies.ts';
+import { checkPrefix, nameMistake, withEscapedDomain } from './prefixes.ts';
 import { replaced } from './sizes.ts';
 import { InvalidBounds } from './syntax.ts';
-
-type Path = readonly PropertyKey[];
-
-/** A mistake in the file, at a path or at an offset in the text. */
-class Mistake extends Error {
-  readonly place: Path | number;
-
-  constructor(place: Path | number, message: string) {
-    super(message);
-    this.place = place;
-  }
-}
+import { checkSyntax, Mistake, offsetOf, type Path } from './yaml.ts';
 
 /** The plan of a policy that has no `plans`. */
 const ONLY_PLAN = 'default';
@@ -109,7 +89,7 @@ export function parsePolicyFile(yaml: string): PolicyFile {
     lineCounter,
   });
   try {
-    checkSyntax(document);
+    checkSyntax(document, yaml);
     const definitions = definitionsOf(document.toJS({ maxAliasCount: MAX_PLANS * PLAN_FIELDS.length }));
     return { definitions, digest: digestOf(definitions) };
   } catch (error) {
@@ -117,58 +97,6 @@ export function parsePolicyFile(yaml: string): PolicyFile {
     const { line } = lineCounter.linePos(typeof place === 'number' ? place : offsetOf(document, place));
     throw new Error(`line ${Math.max(1, line)}: ${explain(error)}`);
   }
-}
-
-/** Also finds the mistakes that the conversion to JavaScript would hide, or report without a position. */
-function checkSyntax(document: Document): void {
-  const [error] = [...document.errors, ...document.warnings];
-  if (error !== undefined)
-    throw new Mistake(
-      error.pos[0],
-      error.code === 'MULTIPLE_DOCS' ? 'the file must have only one YAML document' : error.message,
-    );
-  const anchors = new Map<string, unknown>();
-  const merges: unknown[] = [];
-  visit(document, {
-    Node(_, node) {
-      if (node.anchor !== undefined) anchors.set(node.anchor, node);
-      if (isAlias(node) && !anchors.has(node.source))
-        throw new Mistake(startOf(node), `unknown anchor ${quote(node.source)}`);
-      if (!isMap(node)) return;
-      const names = new Set<string>();
-      for (const { key, value } of node.items) {
-        const name = isScalar(key) ? key.source : undefined;
-        const at = startOf(key ?? node);
-        if (name === undefined || name === '__proto__') throw new Mistake(at, 'a key must be a name');
-        if (names.has(name)) throw new Mistake(at, `${quote(name)} is given twice`);
-        // A forgotten prefix would otherwise match every counter.
-        if (value === null || (isScalar(value) && value.type === 'PLAIN' && !value.source))
-          throw new Mistake(at, `${quote(name)} has no value`);
-        if (name === '<<') merges.push(isSeq(value) ? value.items : value);
-        names.add(name);
-      }
-    },
-  });
-  for (const source of merges.flat())
-    if (!isMap(isAlias(source) ? anchors.get(source.source) : source))
-      throw new Mistake(startOf(source), '<< can only merge mappings');
-}
-
-function startOf(node: unknown): number {
-  return (isNode(node) ? node.range?.[0] : undefined) ?? 0;
-}
-
-/** Where the last part of `path` that is in the text starts. The rest may be missing, inherited or behind an alias. */
-function offsetOf({ contents }: Document, path: Path): number {
-  let node: unknown = contents;
-  let offset = startOf(node);
-  for (const step of path) {
-    const pair = isMap(node) ? node.items.find(({ key }) => isScalar(key) && key.value === step) : undefined;
-    node = isSeq(node) ? node.items[Number(step)] : pair?.value;
-    if (node === undefined) break;
-    offset = startOf(pair?.key ?? node);
-  }
-  return offset;
 }
 
 function checked<Schema extends z.ZodObject>(schema: Schema, json: unknown, path: Path): z.output<Schema> {
@@ -284,14 +212,36 @@ function matcherOf(
   { prefix, name }: z.output<typeof POLICY>,
   path: Path,
 ): Pick<Definition, 'prefix' | 'pattern'> {
-  if (prefix !== undefined && name === undefined) return { prefix };
+  if (prefix !== undefined && name === undefined)
+    return { prefix: within([...path, 'prefix'], () => parsePrefix(prefix)) };
   if (prefix !== undefined || name === undefined)
     throw new Mistake(
       [...path, 'name'],
       'a policy must have either prefix, like "api:", or name, like "edge/user=*"',
     );
-  const pattern = within([...path, 'name'], () => parsePattern(name));
+  const pattern = within([...path, 'name'], () => parseName(name));
   return { prefix: pattern.keys[0] as string, pattern };
+}
+
+/** As in a name, `%2A` is a literal asterisk, which some of Envoy's keys have. */
+function parsePrefix(text: string): string {
+  if (text === '*')
+    throw new InvalidBounds('a prefix has no wildcards; to select every counter, write prefix: ""');
+  checkPrefix(text.replaceAll('%2A', '_'));
+  return text.replaceAll('%2A', '*');
+}
+
+function parseName(text: string): Pattern {
+  const pattern = parsePattern(text);
+  const mistake = nameMistake(text);
+  if (mistake !== null) throw new InvalidBounds(`the name ${mistake}`);
+  // Values are up to end users, so only the text before them is held to the rules of a prefix.
+  const [start = ''] = pattern.keys;
+  checkPrefix(start.replaceAll('*', '_'), 'the name');
+  if (pattern.values.length === 0 || withEscapedDomain(start) === start) return pattern;
+  throw new InvalidBounds(
+    `a slash within a domain or a key must be written as %2F, as in ${quote(withEscapedDomain(start))}; got ${quote(text)}`,
+  );
 }
 
 function definitionOf(name: string, json: unknown, path: Path): Definition {

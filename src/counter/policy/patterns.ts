@@ -93,7 +93,7 @@ export function ruleFor(domain: string, keys: readonly string[]): { name: string
   if (Buffer.byteLength(name) + keys.length * (SOME_DIGEST.length - 1) <= MAX_NAME_BYTES) return { name };
   // A counter's name that is too long ends in a digest, so a prefix must stop before that.
   const isKept = Buffer.byteLength(`${start}/${SOME_DIGEST}`) <= MAX_NAME_BYTES;
-  return { prefix: isKept ? start : `${domain}/` };
+  return { prefix: (isKept ? start : `${domain}/`).replaceAll('*', '%2A') };
 }
 
 /** The values in a name, or in the start of one. */

@@ -18,6 +18,7 @@ import {
 import { anchoredAt, boundsFrom } from './bounds.ts';
 import { type Fields, PLAN_FIELDS, parseFields, SUBSCRIPTION_FIELDS } from './fields.ts';
 import { fixedLength, type Pattern, PatternIndex, patternText, wildcardsIn } from './patterns.ts';
+import { policySpellingsOf } from './prefixes.ts';
 import { fieldsUnder, overridden } from './sizes.ts';
 import { InvalidBounds } from './syntax.ts';
 
@@ -25,7 +26,7 @@ import { InvalidBounds } from './syntax.ts';
 export const MAX_CACHED_PLANS = 16_384;
 
 export interface Definition extends Omit<Policy, 'resolve'> {
-  /** The names of all its counters start with this. */
+  /** The names of all its counters start with this, or with another of its `policySpellingsOf`. */
   readonly prefix: string;
   /** The file's `name`, if it has that instead of `prefix`. */
   readonly pattern?: Pattern | undefined;
@@ -125,8 +126,17 @@ interface Rules {
 function rulesOf(policies: readonly DefinedPolicy[]): Rules {
   const named = policies.filter(isNamed);
   const others = policies.filter((policy) => !isNamed(policy));
+  // A policy that spells a prefix out comes before one for which it is another spelling.
+  const spellings = [
+    ...others.map((policy) => ({ prefix: policy.prefix, policy })),
+    ...others.flatMap((policy) =>
+      policySpellingsOf(policy.prefix)
+        .slice(1)
+        .map((prefix) => ({ prefix, policy })),
+    ),
+  ];
   return {
-    prefixes: others.length === 0 ? undefined : branchOf(others, 0),
+    prefixes: others.length === 0 ? undefined : branchOf(spellings, 0),
     names: named.length === 0 ? undefined : new PatternIndex(named),
   };
 }
@@ -162,16 +172,21 @@ function longestIn(root: Branch | undefined, name: string): DefinedPolicy | null
   return found;
 }
 
-/** `policies` is not empty, and their prefixes agree in the first `from` characters. */
-function branchOf(policies: readonly DefinedPolicy[], from: number): Branch {
-  const first = (policies[0] as DefinedPolicy).prefix;
+interface Spelling {
+  readonly prefix: string;
+  readonly policy: DefinedPolicy;
+}
+
+/** `spellings` is not empty, and their prefixes agree in the first `from` characters. */
+function branchOf(spellings: readonly Spelling[], from: number): Branch {
+  const first = (spellings[0] as Spelling).prefix;
   let end = from;
-  while (end < first.length && policies.every(({ prefix }) => prefix[end] === first[end])) end += 1;
-  const longer = policies.filter(({ prefix }) => prefix.length > end);
+  while (end < first.length && spellings.every(({ prefix }) => prefix[end] === first[end])) end += 1;
+  const longer = spellings.filter(({ prefix }) => prefix.length > end);
   const groups = Map.groupBy(longer, ({ prefix }) => prefix.charCodeAt(end));
   return {
     label: first.slice(from, end),
-    policy: policies.find(({ prefix }) => prefix.length === end),
+    policy: spellings.find(({ prefix }) => prefix.length === end)?.policy,
     children: new Map([...groups].map(([code, group]) => [code, branchOf(group, end)])),
   };
 }

@@ -9,6 +9,7 @@ import { FileReloader, readSmallFile } from '../../base/runtime/file-reloader.ts
 import { MEMORY } from '../../base/runtime/memory.ts';
 import { filled } from './patterns.ts';
 import { type DefinedPolicy, isNamed, Policies, ruleOf } from './policies.ts';
+import { policySpellingsOf } from './prefixes.ts';
 
 /** How often the policy file is checked for changes. */
 const POLICIES_RELOAD_INTERVAL_MS = 500;
@@ -128,7 +129,7 @@ export async function billingLoss(
 ): Promise<BillingLoss | null> {
   if (before === null) return null;
   const dropped = new Set(droppedPolicies(before.all, after?.all ?? []));
-  const prefixes = [...new Set([...dropped].map(({ prefix }) => prefix))];
+  const prefixes = [...new Set([...dropped].flatMap(({ prefix }) => policySpellingsOf(prefix)))];
   let read = 0;
   for (const prefix of prefixes) {
     if (prefixes.some((other) => other !== prefix && prefix.startsWith(other))) continue;

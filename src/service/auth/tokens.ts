@@ -7,6 +7,7 @@ import type { Log } from '../../base/observe/log.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { throttled } from '../../base/observe/throttle.ts';
 import { FileReloader, readSmallFile } from '../../base/runtime/file-reloader.ts';
+import { prefixMistake, spellingsOf } from '../../counter/policy/prefixes.ts';
 import { type Access, Client, type FailedAuthentication, outermost, Pools } from './access.ts';
 
 /** How often the token file is checked for changes. */
@@ -25,7 +26,11 @@ const prefixes = z
     z
       .string()
       .min(1, `expected a name prefix like "shop/", or "${ALL}" for all counters; got ""`)
-      .refine((text) => Buffer.byteLength(text) <= MAX_NAME_BYTES, `longer than ${MAX_NAME_BYTES} bytes`),
+      .refine((text) => Buffer.byteLength(text) <= MAX_NAME_BYTES, `longer than ${MAX_NAME_BYTES} bytes`)
+      .superRefine((text, context) => {
+        const mistake = text === ALL ? null : prefixMistake(text);
+        if (mistake !== null) context.addIssue(`the prefix ${mistake}`);
+      }),
   )
   .max(MAX_PREFIXES)
   .default([]);
@@ -148,9 +153,9 @@ export class Tokens implements Access {
     const clients = tokens.map(({ sha256, name, ...written }) => {
       const permissions = {
         ...written,
-        read: written.read.map(prefixOf),
-        add: written.add.map(prefixOf),
-        assign: written.assign?.map(prefixOf),
+        read: written.read.flatMap(prefixesOf),
+        add: written.add.flatMap(prefixesOf),
+        assign: written.assign?.flatMap(prefixesOf),
       };
       const known = previous.get(sha256);
       if (known?.name !== name) return [sha256, new Client(name, permissions, this.#pools)] as const;
@@ -182,8 +187,8 @@ function assignRanks(clients: readonly Client[]): void {
   }
 }
 
-function prefixOf(written: string): string {
-  return written === ALL ? '' : written;
+function prefixesOf(written: string): string[] {
+  return written === ALL ? [''] : spellingsOf(written);
 }
 
 const ADVICE = 'The previous tokens remain valid. Fix the file, and the node reloads it within a second.';

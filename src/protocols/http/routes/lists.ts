@@ -7,10 +7,12 @@ import {
   MAX_NAME_BYTES,
   sharesOf,
 } from '../../../base/limits.ts';
+import { quote } from '../../../base/observe/quote.ts';
 import { OVERHEAD_BYTES } from '../../../base/overload/memory-budget.ts';
 import { Pool } from '../../../base/overload/pool.ts';
 import { MEMORY } from '../../../base/runtime/memory.ts';
 import { NO_ASSIGNMENT } from '../../../counter/limits/policy.ts';
+import { policySpellingsOf, prefixMistake } from '../../../counter/policy/prefixes.ts';
 import type { Unavailable } from '../../../service/api/execute.ts';
 import type { Listing } from '../../../service/api/service.ts';
 import type { Client } from '../../../service/auth/access.ts';
@@ -69,6 +71,7 @@ export const listRoutes: readonly Route[] = [
     form: 'json',
     docs: counterDocs.list,
     handle(call, ctx) {
+      checkSelection(call);
       if (call.args.has(SUM)) defaultTo(ctx, 'text');
       return serveList(call);
     },
@@ -84,7 +87,10 @@ export const listRoutes: readonly Route[] = [
     parameters: [PREFIX, STALE, AVAILABLE],
     form: 'json',
     docs: counterDocs.sum,
-    handle: (call) => serveList(call, { isSum: true }),
+    handle(call) {
+      checkSelection(call);
+      return serveList(call, { isSum: true });
+    },
   },
   {
     method: 'GET',
@@ -95,9 +101,33 @@ export const listRoutes: readonly Route[] = [
     parameters: [PREFIX, AFTER],
     form: 'json',
     docs: planDocs.list,
-    handle: (call) => serveList(call, {}, listPlans),
+    handle(call) {
+      checkSelection(call);
+      return serveList(call, {}, listPlans);
+    },
   },
 ];
+
+/**
+ * Rejects a PREFIX that can hardly be meant, because an empty result would pass for an answer. One that selects a counter is
+ * meant, however odd it is, and so is one whose first page has been read.
+ */
+export function checkSelection({ app, args, client }: Call): void {
+  const prefix = args.get(PREFIX) ?? '';
+  const [mistake, others] = [prefixMistake(prefix), policySpellingsOf(prefix).slice(1)];
+  if ((mistake === null && others.length === 0) || args.get(AFTER)) return;
+  const hasRecords = (start: string) => {
+    const page = app.service.list(null, 1, start, true);
+    return page.type === 'unavailable' ? null : page.records.length > 0;
+  };
+  if (hasRecords(prefix) !== false) return;
+  if (mistake !== null) throw invalid(`the prefix ${mistake}`);
+  const meant = others.find((other) => client.may('read', other) && hasRecords(other));
+  if (meant !== undefined)
+    throw invalid(
+      `no counter starts with ${quote(prefix)}, but Envoy's start with ${quote(meant)}, in which %2F is a slash`,
+    );
+}
 
 type ListRequest = ReturnType<typeof listRequest>;
 

@@ -3,7 +3,6 @@
  * `InvalidBounds` that names the parameter if its input is invalid.
  */
 
-import { Temporal } from 'temporal-polyfill';
 import {
   DEFAULT_HOLD_TTL_MS,
   MAX_DIGITS,
@@ -23,6 +22,7 @@ import {
   millisecondsIn,
   SHORT_INTEGER,
   spanOf,
+  timeIn,
 } from '../../../counter/policy/syntax.ts';
 import { badRequest, type HttpProblem, invalid, rejection } from '../errors.ts';
 import { type Arguments, flag, type Parameter } from '../query.ts';
@@ -36,11 +36,9 @@ export function bodyInteger(body: string, field: string | undefined): bigint {
 
 /** An RFC 3339 time or a date, as Unix time in milliseconds. `others` names the other forms that the parameter has. */
 export function parseTime(text: string, name: string, others = 'or a date'): number {
-  try {
-    return Temporal.Instant.from(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00Z` : text).epochMilliseconds;
-  } catch {
-    throw invalid(`${name} needs a time like 2027-01-01T00:00:00Z, ${others}; got ${quote(text)}`);
-  }
+  const time = timeIn(text);
+  if (!Number.isNaN(time)) return time;
+  throw invalid(`${name} needs a time like 2027-01-01T00:00:00Z, ${others}; got ${quote(text)}`);
 }
 
 /** Short enough to be exact as a JavaScript number. */

@@ -1,0 +1,116 @@
+/**
+ * Recognizes prefixes and names that can hardly be meant. Any text is a valid name, so a pasted `api:*` would otherwise select
+ * nothing, and nobody would be told.
+ */
+import { quote } from '../../base/observe/quote.ts';
+import { InvalidBounds } from './syntax.ts';
+
+/** What gives a mistake away, and the rest of a sentence that starts with the text. */
+type Sign = readonly [pattern: RegExp, problem: string];
+
+const LITERAL = 'but a prefix is plain text that matches every name that starts with it';
+
+/** Left over from copying. Joiners and variation selectors are part of emoji and of some scripts, but never follow ASCII. */
+const STRAY: readonly Sign[] = [
+  [/^ | $/, 'starts or ends with a space'],
+  [
+    /[^\S ]|[\p{Cc}\p{Cs}\ufffd]|(?!\p{Join_Control}|\ufe0f)\p{DI}|(?:^|[ -~])\p{Join_Control}/u,
+    'contains an invisible or garbled character',
+  ],
+  [/^\[?['`‘’]|["“”„«»]|['`‘’]$/, 'contains quotation marks, which would be part of the name'],
+  [
+    /^(?:https?:\/\/[^/]*|[\w.-]+:\d+)?\/(?:counters?|gateway)[/?]|^https?:\/\/[^/]*:7777\//,
+    "starts with a URL or a path, which isn't part of a counter's name",
+  ],
+];
+
+const SIGNS: readonly Sign[] = [
+  ...STRAY,
+  [/\*|^%$|[%?…]$|\.\.\.$/, `has a wildcard, ${LITERAL}`],
+  [
+    /^\^|\$$|\.\+|\\[:/.]|\\[dw][+{]|\[\^|\[\w-\w|\(\?|\(\w+(?:\|\w+)+\)/,
+    `looks like a regular expression, ${LITERAL}`,
+  ],
+  [
+    /\$[{(]|^\$[A-Z_]|\{\{|<[\w -]+>|^%\w+%|.\{(?:\w*id|name|customer|tenant|user|key)?\}$/i,
+    `has a placeholder, ${LITERAL}`,
+  ],
+  // Envoy's descriptors have %25, %2F and %3D in their names, but at least one slash too.
+  [/%(?!25|2F|3D)[0-9A-Fa-f]{2}|^[^/]*%2F$/, 'is percent-encoded; write the characters themselves'],
+  [
+    /[:/] ?[,;|]|[:/] \S+[:/]$|[,;]$|^[\w.-]+(?:, ?[\w.-]+)+$|^[^=]*,[\w.-]+[:/]|^([\w.-]+[:/]).*[,; ]\1/,
+    'looks like a list; give each prefix separately',
+  ],
+  [/^[\w.-]+: /, 'has a space after its colon'],
+  [/\w[：／]/, 'has a fullwidth colon or slash'],
+  [/^--[a-z]|^\??prefix=/, 'is an option, not its value'],
+  [/^(?:null|undefined|~)$/, 'stands for a missing value'],
+];
+
+function mistakeIn(text: string, signs: readonly Sign[]): string | null {
+  return signs.find(([pattern]) => pattern.test(text))?.[1] ?? null;
+}
+
+/** `text` without what copying adds to a name. */
+export function cleaned(text: string): string {
+  const bare = text
+    .replace(/[\p{Cc}\p{DI}"'`‘’“”„«»]/gu, '')
+    .trim()
+    .replace(/^.*?\/(?:counters?|gateway)\//, '');
+  return bare.replace(/%[2-7][0-9A-F]/gi, decodeURIComponent);
+}
+
+/**
+ * Why `prefix` can hardly be meant, as a sentence that starts with it, or null if it can be. Where it selects among stored
+ * counters, reject it only if it selects none, so that counters with odd names stay within reach.
+ */
+export function prefixMistake(prefix: string): string | null {
+  const problem = mistakeIn(prefix, SIGNS);
+  if (problem === null) return null;
+  const meant = cleaned(prefix).replace(/^\^|(?:\.?\*+|\.\+|[%?…]|\.\.\.)?\$?$/g, '');
+  const isBetter = meant !== '' && mistakeIn(meant, SIGNS) === null;
+  return `${quote(prefix)} ${problem}${isBetter ? `. Did you mean ${quote(meant)}?` : ''}`;
+}
+
+/** Like `prefixMistake`, for a whole name, in which only the leftovers of copying are suspect. */
+export function nameMistake(name: string): string | null {
+  const problem = mistakeIn(name, STRAY);
+  return problem && `${quote(name)} ${problem}`;
+}
+
+/** Throws an InvalidBounds if `prefix` can hardly be meant. `what` names it in the message. */
+export function checkPrefix(prefix: string, what = 'the prefix'): void {
+  const mistake = prefixMistake(prefix);
+  if (mistake !== null) throw new InvalidBounds(`${what} ${mistake}`);
+}
+
+/** A value of a descriptor, up to the next key. */
+const VALUE = /(?<=\/[^/=]*=)(?:[^/]|\/(?![^/=]*=))*/g;
+
+/**
+ * `prefix`, and its spelling in the names of Envoy's descriptors, where a slash within a value is `%2F`. Names from other
+ * protocols have no escapes, so both can be meant.
+ */
+export function spellingsOf(prefix: string): string[] {
+  const escaped = (value: string) => value.replaceAll('/', '%2F');
+  // A final slash can end the value, unless that is a path.
+  const ended = prefix.replace(VALUE, (value) =>
+    value.endsWith('/') && !value.startsWith('/') ? `${escaped(value.slice(0, -1))}/` : escaped(value),
+  );
+  const continued = ended === prefix ? prefix : prefix.replace(VALUE, escaped);
+  return [...new Set([prefix, ended, continued])];
+}
+
+/** A domain with a slash, like Kuadrant's `default/toystore`, which ends at the first key or at a final slash. */
+const DOMAIN = /^[^=]+\/[^=/]+(?=\/(?:$|[^/=]*=))/;
+
+/** `text` with `%2F` for each slash within what would be its domain. */
+export function withEscapedDomain(text: string): string {
+  return text.replace(DOMAIN, (domain) => domain.replaceAll('/', '%2F'));
+}
+
+/** All that a policy's prefix selects. A token doesn't get the escaped domains, because it would gain another namespace. */
+export function policySpellingsOf(prefix: string): string[] {
+  const spellings = spellingsOf(prefix);
+  return [...new Set([...spellings, ...spellings.map(withEscapedDomain)])];
+}
