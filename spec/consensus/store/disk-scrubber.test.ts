@@ -65,6 +65,12 @@ test('where O_DIRECT is rejected, the scrub says so, and still checks the journa
   t.regex(await scrub(), /^unsupported,.*the journal is damaged: entry 2/);
 });
 
+test('where O_DIRECT does not exist, as on macOS, the scrub says so', async (t) => {
+  const { store, scrub } = await opened(t, await temporaryDirectory(t), 4_194_304);
+  store.diskScrubber.directFlag = undefined;
+  t.is(await scrub(), 'unsupported');
+});
+
 test('an entry that is longer than one read is verified to its end', async (t) => {
   for (const isCut of [false, true]) {
     const directory = await temporaryDirectory(t);

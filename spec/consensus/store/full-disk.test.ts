@@ -88,6 +88,15 @@ test.serial('the blocks that ext4 withholds even from root do not count as free'
   t.is(await freeBytes('.'), 0);
 });
 
+test.serial('free space is counted in blocks, and not in the larger transfer size of virtiofs', async (t) => {
+  t.teardown(syncBuiltinESMExports);
+  t.teardown(() => mock.restoreAll());
+  const virtiofs = { blocks: 250_000, bsize: 1_048_576, frsize: 4_096, bfree: 1_000, bavail: 1_000 };
+  mock.method(fs, 'statfs', async () => virtiofs);
+  syncBuiltinESMExports();
+  t.is(await freeBytes('.'), 4_096_000);
+});
+
 test('reopening a store on a full disk reports the full disk', (t) =>
   withDisk(t, 'size=24m', async (disk) => {
     const directory = join(disk, 'data');

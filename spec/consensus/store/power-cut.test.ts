@@ -286,7 +286,7 @@ test.serial('no acknowledged write is lost while a nearly full disk shrinks the 
     Object.assign(fsPromises, { statfs: replacement });
     syncBuiltinESMExports();
   };
-  useStatfs(async (path: string) => ({ ...(await statfs(path)), bsize: MIB, bavail: 20, bfree: 20 }));
+  useStatfs(async (path: string) => ({ ...(await statfs(path)), frsize: MIB, bavail: 20, bfree: 20 }));
   t.teardown(() => useStatfs(statfs));
   await new SimulatedDisk(join(parent, 'roomy')).show(join(parent, 'tight'));
   recorded();

@@ -284,7 +284,7 @@ async function measureDisk(directory: string, metrics: Metrics): Promise<number 
 
 const SCRUB_FAILED_ADVICE = "Check the kernel's log for I/O errors, and replace the disk if it has any";
 const NO_DIRECT_IO_ADVICE =
-  'This file system rejects O_DIRECT, so damage on the disk may stay hidden until a reboot. Use ext4 or XFS';
+  'O_DIRECT is not available here, so damage on the disk may stay hidden until a reboot. In production, use Linux with ext4 or XFS';
 
 function startTimers(
   parts: Pick<ServerParts, 'service' | 'metrics' | 'gate' | 'log'>,

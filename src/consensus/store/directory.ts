@@ -57,9 +57,10 @@ async function syncAncestors(directory: string, highest: string): Promise<void> 
 
 /** The free space available to this process, in bytes. Null if the file system doesn't report it. */
 export async function freeBytes(directory: string): Promise<number | null> {
-  const { blocks, bavail, bfree, bsize } = await statfs(directory);
+  // Blocks are counted in `frsize`, which older versions of Node.js lack. On virtiofs, `bsize` is 256 times that (nodejs/node#62277).
+  const { blocks, bavail, bfree, bsize, frsize } = await statfs(directory);
   const usable = process.geteuid?.() === 0 ? Math.max(bavail, bfree - UNUSABLE_BLOCKS) : bavail;
-  return blocks === 0 ? null : usable * bsize;
+  return blocks === 0 ? null : usable * (frsize || bsize);
 }
 
 /** The disk space that the directory's files use, in bytes. Like `du`, it doesn't count the holes in sparse files. */

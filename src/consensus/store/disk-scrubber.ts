@@ -40,8 +40,10 @@ export interface ScrubbedFiles {
 export class DiskScrubber {
   /** Called when a file can't be read. That pass doesn't count as complete. */
   onUnreadable: (error: Error) => void = () => {};
-  /** Called once, if the file system rejects O_DIRECT. The scrub then sees only what the page cache shows. */
+  /** Called once, if O_DIRECT is missing or rejected. The scrub then sees only what the page cache shows. */
   onUnsupported: () => void = () => {};
+  /** Undefined on macOS. */
+  directFlag: number | undefined = constants.O_DIRECT;
   readonly #files: ScrubbedFiles;
   /** By path. A file that has taken the place of one of them says nothing about this store. */
   readonly #inodes: ReadonlyMap<string, bigint>;
@@ -135,10 +137,12 @@ export class DiskScrubber {
   }
 
   async #readDisk(path: string, chunk: Buffer, at: number): Promise<Buffer> {
-    try {
-      if (this.#isDirect) return await this.#read(path, constants.O_DIRECT, chunk, at);
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw error;
+    if (this.#isDirect) {
+      try {
+        if (this.directFlag !== undefined) return await this.#read(path, this.directFlag, chunk, at);
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw error;
+      }
       this.#isDirect = false;
       this.onUnsupported();
     }
