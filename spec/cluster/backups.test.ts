@@ -403,6 +403,6 @@ s3Test('a large file is uploaded in parts, and one that fails leaves no object',
   }
   await t.throwsAsync(archive.put('failed', Readable.from(failing())), { message: /snapshot is closed/ });
   await archive.put('whole', Readable.from([content]));
-  t.deepEqual((await archive.list('')).files, [{ name: 'whole', size: content.length }]);
+  t.like((await archive.list('')).files, { length: 1, 0: { name: 'whole', size: content.length } });
   t.true(content.subarray(5_242_000, 5_243_000).equals(await archive.read('whole', 5_242_000, 1_000)));
 });

@@ -29,6 +29,7 @@ export function exported(records: Iterable<BackupRecord | null>, more: Partial<E
   }
   return {
     type: 'export',
+    taken: { from: Date.now(), to: Date.now() },
     cluster: [],
     position: null,
     horizon: 0,

@@ -105,6 +105,18 @@ test('a moment is the highest position of any node at or before the time', async
   t.deepEqual(times, [10, 15, 20, 25, 30]);
 });
 
+test('a time at which a snapshot was under way selects the one before, unless it is the time of that file', async (t) => {
+  const archive = new MemoryArchive();
+  for (const [store, ...times] of [[A, 10, 20, 30] as const, [B, 22] as const]) {
+    const writer = new ChainWriter(archive, store);
+    for (const from of times) await writer.add(from, exported([], { cluster: [A, B] }), from + 5);
+  }
+  const cluster = await onlyCluster(archive);
+  const times = [];
+  for (const at of [12, 20, 21, 22, 24, 25, 27, 34, 35]) times.push(lastOf(await cluster.momentAt(at)).time);
+  t.deepEqual(times, [10, 20, 10, 22, 10, 20, 22, 22, 30]);
+});
+
 test("the last usable time can be in another node's chain", async (t) => {
   const archive = new MemoryArchive();
   const [full] = await write(archive, A, [10, 20, 30]);

@@ -62,7 +62,8 @@ export class ChainWriter {
   }
 
   /** Resolves with the file's path. */
-  async add(time: number, backup: Backup): Promise<string> {
+  async add(time: number, records: Backup, takenBy = time): Promise<string> {
+    const backup = { ...records, taken: { from: time, to: takenBy } };
     const provenance = { consistency: 'linearizable', source: 'test', previous: this.#previous } as const;
     const text = (await Array.fromAsync(writeBackup(provenance, backup, async () => {}))).join('');
     this.#previous = JSON.parse(text.slice(text.lastIndexOf('{'))).sha256;

@@ -26,7 +26,10 @@ test('a chain that reaches its length is followed by the next one at once, howev
   };
   const execute = (_: unknown, done: (result: unknown) => void) => {
     service.now += 1;
-    done({ ...exported([]), ...(service.now === 1 && { records: slowRecords() }) });
+    done({
+      ...exported([], { taken: { from: service.now, to: service.now } }),
+      ...(service.now === 1 && { records: slowRecords() }),
+    });
   };
   const backup = new ContinuousBackup({
     archive,

@@ -79,6 +79,10 @@ export async function openVerified(
 export function warnOfGaps({ path, summary }: OpenBackup): void {
   if (summary.damaged > 0)
     console.error(`Warning: ${path} is from a damaged node, and lacks what could not be read.`);
+  if (summary.unreachable.length > 0)
+    console.error(
+      `Warning: ${summary.unreachable.join(', ')} could not be reached for the backup in ${path}, so it lacks any increments that were pending there (status 202).`,
+    );
   if (summary.incomplete > 0)
     console.error(
       `Warning: ${path} may lack the keys, holds or old usage periods of ${formatCounters(summary.incomplete)}. Compare it with your latest backup.`,
@@ -100,6 +104,10 @@ export function printAge(backup: OpenBackup): void {
       ? `It was exported at ${when}, from one node's data, which may be older.`
       : `It is the state as of ${when}.`,
   );
+  if (backup.summary.consistency === 'linearizable' && backup.summary.takenBy === undefined)
+    console.error(
+      'An earlier version of Quorate wrote it, so it may lack writes from shortly before that time.',
+    );
 }
 
 /** Applies `--counter` and `--prefix`. A counter is always selected together with its entries. */

@@ -327,11 +327,13 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   /** A local export needs no running core, and includes votes and sums that are not known to be committed. */
   #export({ isLocal, selection }: ExportRequest, done: (result: Result<'export'>) => void): void {
     const { core } = this.node;
+    const from = this.now;
     const open = () =>
       this.#open((snapshot) => {
         const { now, isSynchronized } = this.node.clock;
         return {
           type: 'export',
+          taken: { from: Math.min(from, now), to: now },
           ...backupOf(snapshot, {
             cluster: foundersOf(this.node.membership),
             self: isLocal ? this.node.id : null,

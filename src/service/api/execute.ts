@@ -244,6 +244,11 @@ export interface Backup<T extends object = object> {
 
 export interface Export extends Backup, OpenSnapshot {
   readonly type: 'export';
+  /**
+   * The cluster times, in Unix milliseconds, between which the snapshot was taken. If it is linearizable, it has every write
+   * that was acknowledged before `from`, and none that was sent after `to`.
+   */
+  readonly taken: { readonly from: number; readonly to: number };
 }
 
 export interface OpenReport extends OpenSnapshot {

@@ -171,7 +171,7 @@ export class ContinuousBackup implements BackupStats {
     }
     const began = performance.now();
     const backup = await this.#snapshot(node);
-    const [chain, time] = [this.#chain, node.service.now];
+    const [chain, time] = [this.#chain, backup.taken.from];
     // Unless this file is stored, the next one has to start a new chain.
     this.#chain = null;
     // As in an export, a slow reader must not keep LMDB from reusing its pages forever. The file then fails.

@@ -7,7 +7,7 @@ import * as z from 'zod';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, MAX_BACKUP_LINE_BYTES } from '../../base/limits.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { compareNames } from '../../consensus/register/name-order.ts';
-import type { Backup } from '../api/execute.ts';
+import type { Backup, Export } from '../api/execute.ts';
 import { slotToken } from '../api/slot.ts';
 import { converted, type OnInvalid } from './convert.ts';
 import {
@@ -28,7 +28,11 @@ const VERSION = 5;
 
 const Versioned = z.looseObject({ format: z.enum([BACKUP_FORMAT, INCREMENT_FORMAT]), version: z.int() });
 const BackupHeader = z.object({
+  /** The two ends of `Export.taken`. In a file without `takenBy`, as from version 2.1, `createdAt` is a time after the snapshot. */
   createdAt: z.string().default(''),
+  takenBy: z.string().optional(),
+  /** The nodes whose pending increments may be missing. */
+  unreachable: z.array(z.string()).default([]),
   consistency: z.string().default(''),
   source: z.string().default(''),
   cluster: z.array(z.string()).default([]),
@@ -36,6 +40,7 @@ const BackupHeader = z.object({
   horizon: Time.default(0),
   size: z.int().default(0),
   previous: z.string().optional(),
+  listing: z.string().optional(),
 });
 export type BackupHeader = z.infer<typeof BackupHeader>;
 const Trailer = z.strictObject({
@@ -53,6 +58,8 @@ export interface Provenance {
   readonly source: string;
   /** Makes it an incremental file: the checksum of the file that it continues. */
   readonly previous?: string | undefined;
+  /** In an incremental file: the `fingerprintOf` the chain's earlier files. */
+  readonly listing?: string | undefined;
   /** How many times damage has been found so far. Unless it is 0, records may be missing or stale. */
   readonly damaged?: () => number;
 }
@@ -66,18 +73,20 @@ export interface Provenance {
  */
 export async function* writeBackup(
   { damaged = () => 0, ...provenance }: Provenance,
-  { cluster, position, horizon, size, records }: Backup,
+  { cluster, position, horizon, size, records, taken, unresponsive }: Backup & Partial<Export>,
   nextTurn: () => Promise<void>,
   rowsPerTurn = () => EXPORTED_PER_TURN,
 ): AsyncGenerator<string, Trailer> {
-  const createdAt = new Date().toISOString();
+  const createdAt = new Date(taken?.from ?? Date.now()).toISOString();
   const hash = createHash('sha256');
   const totals = { counters: 0, entries: 0 };
   let piece = jsonLine({
     format: provenance.previous === undefined ? BACKUP_FORMAT : INCREMENT_FORMAT,
     version: VERSION,
     createdAt,
+    takenBy: taken && new Date(taken.to).toISOString(),
     ...provenance,
+    unreachable: unresponsive?.length ? unresponsive : undefined,
     cluster,
     position: slotToken(position),
     horizon,

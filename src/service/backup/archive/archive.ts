@@ -12,7 +12,7 @@ import type { Readable } from 'node:stream';
 /** What a folder contains, in no particular order. Names have no slash, and sizes are in bytes. */
 export interface FolderContents {
   readonly folders: readonly string[];
-  readonly files: readonly { readonly name: string; readonly size: number }[];
+  readonly files: readonly ({ readonly name: string } & Pick<ArchivedFile, 'size' | 'tag'>)[];
 }
 
 /**
@@ -38,10 +38,12 @@ export interface Archive {
 
 export interface ArchivedFile {
   readonly path: string;
-  /** Of its snapshot, as Unix time in milliseconds. */
+  /** When its snapshot began, as Unix time in milliseconds. It has every write that was acknowledged before. */
   readonly time: number;
   /** In bytes. */
   readonly size: number;
+  /** Changes whenever the file's content may have, like an ETag. */
+  readonly tag?: string | undefined;
 }
 
 export interface Chain {
@@ -94,10 +96,10 @@ export async function filesOf(archive: Archive, chain: Omit<Chain, 'files'>): Pr
   const { files } = await archive.list(folderOf(chain));
   return files
     .filter(({ name }) => name.endsWith(EXTENSION))
-    .map(({ name, size }) => ({
+    .map(({ name, ...file }) => ({
       path: folderOf(chain) + name,
       time: timeIn(name.slice(0, -EXTENSION.length)),
-      size,
+      ...file,
     }))
     .filter(({ time }) => Number.isFinite(time))
     .sort((a, b) => a.time - b.time);

@@ -39,19 +39,29 @@ export class ClusterBackups {
 
   /**
    * The latest snapshot at or before `at`, as a chain that ends with it. `at` must not be before `earliest`. The highest
-   * position decides rather than the time, because the nodes' clocks may differ, or may have been set back.
+   * position decides rather than the time, because the nodes' clocks may differ, or may have been set back. But the exact time
+   * of a file selects that file, so that a time that was printed restores what was printed.
    */
   async momentAt(at: number): Promise<Chain> {
     const candidates = [];
     for (const whole of this.chains) {
       const chain = { ...whole, files: whole.files.filter(({ time }) => time <= at) };
+      if (chain.files.length > 0 && (await this.#wasUnderWay(chain, at))) chain.files.pop();
       if (chain.files.length > 0) candidates.push({ chain, header: await this.headerOf(chain) });
     }
+    const exact = candidates.filter(({ chain }) => lastOf(chain).time === at);
     candidates.sort((a, b) => lastOf(a.chain).time - lastOf(b.chain).time);
     // A file whose position is unreadable may be the latest, and the caller must find out that it is damaged.
-    return candidates.reduce((best, one) =>
+    return (exact.length > 0 ? exact : candidates).reduce((best, one) =>
       one.header === null || best.header === null || one.header.position >= best.header.position ? one : best,
     ).chain;
+  }
+
+  /** Whether the chain's last file may have writes from after `at`. The cluster's first file is exempt, because none precedes it. */
+  async #wasUnderWay(chain: Chain, at: number): Promise<boolean> {
+    const { time } = lastOf(chain);
+    if (time === at || time === this.earliest) return false;
+    return Date.parse((await this.headerOf(chain))?.takenBy ?? '') > at;
   }
 
   /** The header of the chain's last file, or null if it is damaged. */

@@ -188,7 +188,12 @@ export async function* mergedChain(
       readers.push(reader);
       headers.push(await reader.header());
     }
-    const header = { ...readers.at(-1)?.json, format: BACKUP_FORMAT, previous: undefined };
+    const header = {
+      ...readers.at(-1)?.json,
+      format: BACKUP_FORMAT,
+      previous: undefined,
+      listing: undefined,
+    };
     const { horizon } = headers.at(-1) as BackupHeader;
     // An entry at or below the horizon may have been purged since, which no file records.
     const isKept = ({ name = '', id, expiresAt = 0, removed }: Line) =>

@@ -72,8 +72,8 @@ export class BucketArchive implements Archive {
       for await (const page of paginateListObjectsV2({ client: this.#client }, request)) {
         expectListing(page);
         for (const one of page.CommonPrefixes ?? []) folders.push(one.Prefix?.slice(Prefix.length, -1) ?? '');
-        for (const { Key = '', Size: size = 0 } of page.Contents ?? [])
-          files.push({ name: Key.slice(Prefix.length), size });
+        for (const { Key = '', Size: size = 0, ETag: tag } of page.Contents ?? [])
+          files.push({ name: Key.slice(Prefix.length), size, tag });
       }
       return { folders, files };
     });
