@@ -146,7 +146,7 @@ test('docs/security.md lists exactly the packages that src imports', (t) => {
 
 test('the reference lists every option with its environment variable', (t) => {
   for (const { long, envVar } of settingOptions()) {
-    t.regex(reference, new RegExp(`\`${long} [^\`]+\` +\\| \`${envVar}\``), `${long}`);
+    t.regex(reference, new RegExp(`\`${long}(?: [^\`]+)?\` +\\| \`${envVar}\``), `${long}`);
   }
 });
 

@@ -81,9 +81,11 @@ export class PartitionedCluster {
     const addresses = Array.from({ length: this.size }, (_, index) => this.#network.address(index + 1));
     this.#children = addresses.map((address, index) => {
       const namespace = `--net=${this.#network.namespace(index + 1)}`;
-      const own = ['--data', this.#directory, '--listen', `${address}:${PORT}`];
+      const own = ['--data', this.#directory, '--listen', `${address}:${PORT}`, '--minority', 'accept'];
       const node = [...commandOf(program), 'start', String(index + 1), ...own, ...flags];
-      return spawn('nsenter', [namespace, ...node], { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
+      // Unlike --open, the variable also suits the earlier commits that a run is compared with.
+      const env = { ...process.env, QUORATE_OPEN: 'true' };
+      return spawn('nsenter', [namespace, ...node], { env, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     });
     const body = JSON.stringify({ actors: addresses });
     for (const [index] of addresses.entries()) {

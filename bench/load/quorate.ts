@@ -75,6 +75,8 @@ export class RunningQuorate implements SummingPeer {
     const { nodes, durability = 'disk', extraFlags = [], tokens, program } = options;
     const flags = (port: number) => [
       ...['--durability', durability, '--log-level', 'warn'],
+      // A write that outlasts a failover then has a known outcome, so the sums can be checked exactly.
+      ...['--minority', 'accept'],
       ...['--redis', `${REDIS_HOST}:${port}`],
       ...(tokens?.flags ?? []),
       ...(options.hasGrpc ? grpcFlags(port) : []),

@@ -16,7 +16,7 @@ export class SiteNode extends NodeProcess {
   constructor(id: number, network: Network, directory: string) {
     const host = network.address(id);
     const listen = ['--listen', `${host}:7777`, '--redis', `${host}:6379`, '--grpc', `${host}:8081`];
-    super(`${id}`, 7777, directory, [...listen, '--policies', join(directory, 'policies.yaml')]);
+    super(`${id}`, 7777, directory, [...listen, '--open', '--policies', join(directory, 'policies.yaml')]);
     this.host = host;
     const clock = `CLOCK_FILE='${directory}/clock' NODE_OPTIONS='--import="${EXAMPLES}/saas/clock.mjs"'`;
     this.#before = `export ${clock} && set -- nsenter --net=${network.namespace(id)} "$@"`;

@@ -12,7 +12,8 @@ async function cluster(t: ExecutionContext, host: string, of: (port: number) => 
   const directory = await mkdtemp(join(tmpdir(), 'quorate-addresses-'));
   const ports = await freePorts(3);
   const nodes = ports.map(
-    (port, index) => new NodeProcess(`${index + 1}`, port, directory, ['--listen', `${host}:${port}`]),
+    (port, index) =>
+      new NodeProcess(`${index + 1}`, port, directory, ['--listen', `${host}:${port}`, '--open']),
   );
   t.teardown(async () => {
     await Promise.all(nodes.map((node) => node.stop('SIGKILL')));

@@ -111,12 +111,12 @@ slowTest('?nodes=all requires every node; without it, the read reports the unrea
   t.is(isolated.headers.get('connection'), 'close');
 });
 
-test.serial('a minority returns 202, or 503 if it is configured to reject writes', async (t) => {
-  for (const [minority, status] of [
-    ['accept', 202],
-    ['reject', 503],
+test.serial('a minority returns 503, or 202 if it is configured to accept increments', async (t) => {
+  for (const [flags, status] of [
+    [['--minority', 'accept'], 202],
+    [[], 503],
   ] as const) {
-    const cluster = await ProcessCluster.start(3, ['--minority', minority, '--read-timeout', '300ms'], true);
+    const cluster = await ProcessCluster.start(3, [...flags, '--read-timeout', '300ms'], true);
     t.teardown(() => cluster.dispose());
     const [first, second, third] = cluster.nodes;
     if (first === undefined || second === undefined || third === undefined)
@@ -133,7 +133,7 @@ test.serial('a minority returns 202, or 503 if it is configured to reject writes
     await first.stop('SIGKILL');
     await Promise.all(cluster.nodes.map((node) => node.start()));
     await Promise.all(cluster.nodes.map((node) => node.ready()));
-    const expected = minority === 'accept' ? '7' : '3';
+    const expected = status === 202 ? '7' : '3';
     for (const node of cluster.nodes) {
       // A node is ready once it reaches a majority, so its last link may not be up yet.
       const value = await eventually('all nodes respond', async () => {

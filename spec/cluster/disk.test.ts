@@ -31,7 +31,7 @@ async function fill(directory: string): Promise<void> {
 
 /** Three nodes, of which `victim` has a 24 MB disk. Null if this user cannot mount one. */
 async function withSmallDisk(t: ExecutionContext) {
-  const cluster = await ProcessCluster.spawn(3, [], true);
+  const cluster = await ProcessCluster.spawn(3, ['--minority', 'accept'], true);
   t.teardown(() => cluster.dispose());
   // Under concurrent load the lowest address leads new counters, so that node's disk gets the writes.
   const [victim, other] = cluster.nodes.toSorted((a, b) => (a.node < b.node ? -1 : 1));

@@ -22,7 +22,11 @@ function scenario(title: string, size: number, faults: (scene: Scene) => Promise
     async (t: ExecutionContext) => {
       const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
       t.log(`QUORATE_SEED=${seed}`);
-      const cluster = await ProcessCluster.start(size, ['--read-timeout', '1s'], true);
+      const cluster = await ProcessCluster.start(
+        size,
+        ['--read-timeout', '1s', '--minority', 'accept'],
+        true,
+      );
       t.teardown(() => cluster.dispose());
       const load = new Load({ targets: cluster.nodes, clients: 16, counters: COUNTERS, seed, pace: PACE });
       load.start();

@@ -36,7 +36,7 @@ function scenario(
   declare(`membership change under load: ${title}`, async (t) => {
     const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
     t.log(`QUORATE_SEED=${seed}`);
-    const cluster = await ProcessCluster.start(size, ['--read-timeout', '1s']);
+    const cluster = await ProcessCluster.start(size, ['--read-timeout', '1s', '--minority', 'accept']);
     t.teardown(() => cluster.dispose());
     const load = new Load({ targets: [...cluster.nodes], clients: 16, counters: COUNTERS, seed, pace: PACE });
     load.start();
@@ -218,7 +218,7 @@ scenario(
 );
 
 slowTest('with --removed-data archive, a removed node restarts empty and can be added again', async (t) => {
-  const cluster = await ProcessCluster.start(2, ['--removed-data', 'archive']);
+  const cluster = await ProcessCluster.start(2, ['--removed-data', 'archive', '--minority', 'accept']);
   t.teardown(() => cluster.dispose());
   const [first, second] = cluster.nodes as [NodeProcess, NodeProcess];
   const reconfigure = async (nodes: readonly NodeProcess[]) => {

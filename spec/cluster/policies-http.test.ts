@@ -46,7 +46,7 @@ test.before(async () => {
   writeFileSync(file, JSON.stringify(tokens), { mode: 0o600 });
   const secret = join(directory, 'secret');
   writeFileSync(secret, 's'.repeat(64), { mode: 0o600 });
-  const shared = ['--tokens', file, '--secret', secret];
+  const shared = ['--tokens', file, '--secret', secret, '--minority', 'accept'];
   cluster = await ProcessCluster.spawn(3, (port) => [...shared, '--policies', writePolicies(port, POLICIES)]);
   await cluster.configure('ops');
   [a, b, c] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];

@@ -51,7 +51,14 @@ export class Site {
     { name, flags = [], tokens }: { name: string; flags?: readonly string[]; tokens?: Tokens },
     use: (site: Site) => Promise<T>,
   ): Promise<T> {
-    const all = (port: number) => ['--redis', `${REDIS_HOST}:${port}`, ...flags, ...(tokens?.flags ?? [])];
+    const all = (port: number) => [
+      '--redis',
+      `${REDIS_HOST}:${port}`,
+      '--minority',
+      'accept',
+      ...flags,
+      ...(tokens?.flags ?? []),
+    ];
     return withResource(
       ProcessCluster.spawn(3, all),
       (cluster) => cluster.dispose(),

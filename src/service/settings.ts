@@ -1,12 +1,7 @@
 import { Argument, InvalidArgumentError, Option } from 'commander';
 import { DEFAULT_MAX_ENTRIES, MAX_PRIORITY, MAX_RETENTION_MS, MIN_RETENTION_MS } from '../base/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../base/observe/levels.ts';
-import {
-  canonicalHost,
-  DEFAULT_PORT,
-  type ListenAddress,
-  parseNode,
-} from '../consensus/cluster/addresses.ts';
+import { canonicalHost, type ListenAddress, parseNode } from '../consensus/cluster/addresses.ts';
 import type { Address } from '../consensus/cluster/configuration.ts';
 import { DAMAGED_SUFFIX } from '../consensus/store/directory.ts';
 
@@ -20,6 +15,8 @@ export interface Settings {
   readonly grpc?: ListenAddress;
   /** The path of the token file. Without it, clients are not authenticated. */
   readonly tokens?: string;
+  /** Whether other machines may use the node without a token. */
+  readonly open?: boolean;
   /** The path of the policy file. */
   readonly policies?: string;
   /** The origins of the web pages that may use counters. */
@@ -59,38 +56,6 @@ export interface Settings {
   readonly trace?: string;
   /** One in this many counters is traced. */
   readonly traceSample: number;
-}
-
-/** Whether other machines can use the node without a token. */
-export function isOpen({
-  listen,
-  redis = listen,
-  grpc = listen,
-  tokens,
-}: Pick<Settings, 'listen' | 'redis' | 'grpc' | 'tokens'>): boolean {
-  return tokens === undefined && [listen, redis, grpc].some(isReachable);
-}
-
-/**
- * Throws if clients would need a token while anyone could use the routes under `/peer/`, which have full access to the
- * cluster. A loopback address is no exception, because other local users and proxies can reach it.
- */
-export function checkPeerAuthentication({ tokens, secret, tlsCert, tlsCa, unsecured }: Settings): void {
-  if (tokens === undefined) return;
-  if (secret === undefined && tlsCa === undefined)
-    throw new Error(
-      '--tokens requires --secret or --tls-ca: without them, anyone could pose as a node and bypass the tokens. ' +
-        'See "Secure a cluster" in docs/setup.md',
-    );
-  if (unsecured === 'accept' && (secret === undefined || tlsCert === undefined))
-    throw new Error(
-      'with --tokens, --unsecured accept can only move a cluster between --secret and TLS, and requires both. ' +
-        'To secure an open cluster, finish that first and add --tokens afterward',
-    );
-}
-
-function isReachable({ host }: ListenAddress): boolean {
-  return !/^(?:127\.|::1$)/.test(host);
 }
 
 const MS_PER_UNIT = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -139,10 +104,10 @@ export const settingOptions = (data?: string): readonly Option[] => [
     .default('disk'),
   setting(
     '--minority <kind>',
-    'without a majority, either accept increments and apply them later, or reject them',
+    'without a majority, either reject plain increments, or accept them onto this one disk and apply them later',
   )
     .choices(['accept', 'reject'])
-    .default('accept'),
+    .default('reject'),
   setting(
     '--priority <number>',
     `from 0 to ${MAX_PRIORITY}; the healthy node with the highest priority leads`,
@@ -171,15 +136,17 @@ export const settingOptions = (data?: string): readonly Option[] => [
 ];
 
 /** The defaults of all options. Environment variables don't affect them. */
-export function defaultSettings(): Omit<Settings, 'id' | 'data'> {
+export function defaultSettings(): Omit<Settings, 'id' | 'data' | 'listen'> {
   const defaults = settingOptions().map((option) => [option.attributeName(), option.defaultValue]);
   return Object.fromEntries(defaults.filter(([, value]) => value !== undefined));
 }
 
 const networkOptions = (): Option[] => [
-  setting('--listen <host:port>', 'address to listen on for HTTP clients and peers')
-    .default({ host: '::', port: DEFAULT_PORT }, `[::]:${DEFAULT_PORT}, all addresses`)
-    .argParser(parseListen),
+  setting(
+    '--listen <host:port>',
+    'address to listen on for HTTP clients and peers (default: 127.0.0.1:7777, or [::]:7777 with --tokens or --open)',
+  ).argParser(parseListen),
+  setting('--open', 'let other machines read and change every counter without a token'),
   setting('--redis <host:port>', 'address to listen on for Redis clients (default: disabled)').argParser(
     parseListen,
   ),
@@ -332,6 +299,12 @@ export function parseHosts(text: string): string[] {
   throw new InvalidArgumentError(
     'Expected host names without a port, such as a.example,*.b.example, or * for all.',
   );
+}
+
+/** Whether `text` means on or off. Null if it is anything else. */
+export function switchIn(text: string): boolean | null {
+  if (/^(?:true|on|yes|enabled?|1)$/i.test(text)) return true;
+  return /^(?:false|off|no|none|null|disabled?|0|)$/i.test(text) ? false : null;
 }
 
 export function parsePath(what: string) {

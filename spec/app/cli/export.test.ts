@@ -82,7 +82,7 @@ test.serial(
   async (t) => {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-export-'));
     t.teardown(() => rm(directory, { recursive: true, force: true }));
-    const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms']);
+    const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms', '--minority', 'accept']);
     t.teardown(() => cluster.dispose());
     const [first, second, third] = cluster.nodes;
     if (first === undefined || second === undefined || third === undefined)

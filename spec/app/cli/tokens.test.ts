@@ -91,7 +91,7 @@ test.serial(
     await writeFile(secret, 's'.repeat(32));
     const [node, open] = await Promise.all([
       start('1', port, '--tokens', file, '--secret', secret, '--redis', `127.0.0.1:${redis}`),
-      start('2', other),
+      start('2', other, '--open'),
     ]);
 
     t.is((await node.request('GET', '/counter/a')).status, 401);

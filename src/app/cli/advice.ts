@@ -1,8 +1,18 @@
 /** A node words its errors for HTTP clients. Every message that a command repeats goes through here. */
+import { isLoopback } from '../../consensus/cluster/addresses.ts';
 
 /** Follows the advice to create a cluster, which after a total loss would open an empty one to its clients. */
 export const RESTORE_ADVICE =
   'To bring back a lost cluster instead, run: quorate restore LOCATION --members ADDRESS,…';
+
+const LOOPBACK_ADVICE =
+  'A node listens only on loopback, unless it is started with --tokens and --secret, or with --open. See docs/setup.md#secure-a-cluster';
+
+/** A line that says why `silent` nodes may be running and still not respond. Empty if they are on this machine. */
+export function loopbackHint(silent: readonly string[]): string {
+  const isLocal = (node: string) => isLoopback(node.includes('://') ? new URL(node).hostname : node);
+  return silent.every(isLocal) ? '' : `\n${LOOPBACK_ADVICE}`;
+}
 
 const UPGRADE = 'either the node needs an upgrade for this command, or its URL in --node is wrong';
 

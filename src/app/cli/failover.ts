@@ -1,5 +1,6 @@
 /** Chooses among the nodes of `--node`, for the commands that the npm client doesn't cover. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { loopbackHint } from './advice.ts';
 import { isTransient, NoResponseError, reasonIn, requestNode, UnavailableError } from './request.ts';
 import type { Target, Targets } from './targets.ts';
 
@@ -84,7 +85,8 @@ export class Failover {
    * throw a transient error only if it is safe to repeat. Rejects with a transient error if no node is left.
    */
   async run<T>(attempt: NodeCall<T>): Promise<T> {
-    if (this.#nodes.length === 1) return attempt(this.#nodes[0] as Target).catch(suggestAnother);
+    const [only] = this.#nodes as [Target];
+    if (this.#nodes.length === 1) return attempt(only).catch((error) => suggestAnother(only, error));
     const failures = new Map<Target, string>();
     for (;;) {
       const node = this.#current ?? (await this.#choose(failures));
@@ -113,8 +115,11 @@ export class Failover {
     const empty = areAllEmpty ? (first('rejected') ?? first('unconfigured')) : undefined;
     const chosen = first('ready') ?? first('not ready') ?? empty;
     const reasons = [...failures, ...probes.map(({ node, reason }) => [node, reason] as const)];
-    if (chosen === undefined)
-      throw new UnavailableError(['no node could serve the request:', ...reasons.map(describe)].join('\n  '));
+    if (chosen === undefined) {
+      const lines = ['no node could serve the request:', ...reasons.map(describe)].join('\n  ');
+      const isSilent = failures.size === 0 && probes.every(({ state }) => state === 'unreachable');
+      throw new UnavailableError(lines + (isSilent ? loopbackHint(this.#nodes) : ''));
+    }
     for (const [node, reason] of reasons) {
       if (node === chosen) break;
       if (!this.#reported.has(node)) console.error(`Trying ${chosen}, because ${describe([node, reason])}`);
@@ -124,8 +129,9 @@ export class Failover {
   }
 }
 
-function suggestAnother(error: unknown): never {
-  if (error instanceof NoResponseError) error.message += '; use --node ADDRESS to try another node';
+function suggestAnother(node: Target, error: unknown): never {
+  if (error instanceof NoResponseError)
+    error.message += `; use --node ADDRESS to try another node${error.code === 'ECONNREFUSED' ? loopbackHint([node]) : ''}`;
   throw error;
 }
 

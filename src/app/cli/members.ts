@@ -5,7 +5,7 @@ import * as z from 'zod';
 import { parseNode } from '../../consensus/cluster/addresses.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
-import { RESTORE_ADVICE } from './advice.ts';
+import { loopbackHint, RESTORE_ADVICE } from './advice.ts';
 import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
 import { ProgressLine, table } from './output.ts';
@@ -323,6 +323,8 @@ async function changeAt(
   verify?.(before, after);
   print(after, node, options);
   if (options.json) return;
+  const hint = epoch === 0 ? loopbackHint(unreachableIn(after)) : '';
+  if (hint !== '') console.log(hint);
   for (const id of forgottenBy(wanted, before, after))
     console.log(`\nForgot ${shortId(id)}. Any increments still pending on it (status 202) were discarded.`);
   // The printed command must not point at a node that was just removed.
@@ -414,6 +416,8 @@ async function post(node: Target, wanted: Change): Promise<number> {
   const { status, code } = response;
   if (code === 'outcome-unknown') throw new CommandFailure(reasonIn(response), 'unknown');
   if (isInDoubt(response)) throw unknown(`${node} returned ${status}`);
+  const [, silent] = /^(\S+) is not responding/.exec(reasonIn(response)) ?? [];
+  if (silent !== undefined) throw new UnavailableError(reasonIn(response) + loopbackHint([silent]));
   return status === 202 ? status : expectOk(node, response).status;
 }
 

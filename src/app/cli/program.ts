@@ -9,13 +9,11 @@ import type { Address } from '../../consensus/cluster/configuration.ts';
 import { type NamedField, QUERY_FIELDS, SUBSCRIPTION_FIELDS } from '../../counter/policy/fields.ts';
 import {
   idArgument,
-  isOpen,
   parseAddress,
   parseCount,
   parseDuration,
   parsePath,
   policiesOption,
-  type Settings,
   settingOptions,
   storeArgument,
   tlsCaOption,
@@ -28,7 +26,7 @@ import type { ImportOptions } from './import.ts';
 import type { ClusterOptions } from './local-cluster.ts';
 import type { MembersFlags } from './members.ts';
 import { PITCH } from './output.ts';
-import { runNode } from './run.ts';
+import { startAction } from './start.ts';
 import type { StatusOptions } from './status.ts';
 import { DEFAULT_TARGETS, parseNodeOption, type Targets } from './targets.ts';
 import type { TokenGrant } from './tokens.ts';
@@ -65,13 +63,6 @@ const withNodeOptions = (command: Command, defaultNodes = '127.0.0.1:7777') =>
     })
     .hook('postAction', async () => (await import('./request.ts')).disconnect());
 
-const OPEN_NODE_ADVICE =
-  'Other machines can read and write every counter. Either block the port with a firewall, or start the node with ' +
-  '--tokens FILE (see `quorate tokens add`) and with --secret FILE or --tls-ca FILE.';
-
-const NO_BACKUP_ADVICE =
-  'To survive the loss of all nodes, start at least three of them with --backup LOCATION. See docs/backup.md';
-
 function addStartCommand(program: Command): void {
   const start = program
     .command('start')
@@ -79,11 +70,7 @@ function addStartCommand(program: Command): void {
       'Run a node. It starts serving counters once `quorate members add` or `quorate restore` has made it a member of a cluster.',
     )
     .addArgument(idArgument)
-    .action(async (id: string, options: Omit<Settings, 'id'>) => {
-      const log = await runNode({ ...options, id });
-      if (isOpen(options)) log('warn', 'authentication disabled', { advice: OPEN_NODE_ADVICE });
-      if (!options.backup) log('info', 'backups disabled', { advice: NO_BACKUP_ADVICE });
-    });
+    .action(startAction);
   for (const option of settingOptions('quorate-data')) start.addOption(option);
 }
 

@@ -45,10 +45,11 @@ import { Authenticator } from '../../service/auth/authenticator.ts';
 import { TokenReloader } from '../../service/auth/tokens.ts';
 import { openArchive } from '../../service/backup/archive/open.ts';
 import { ContinuousBackup } from '../../service/backup/continuous.ts';
-import { checkPeerAuthentication, type Settings } from '../../service/settings.ts';
+import type { Settings } from '../../service/settings.ts';
 import { Metrics, metered } from '../../service/statistics/metrics.ts';
 import { thresholdReporter } from '../../service/statistics/policy-metrics.ts';
 import { TraceFile } from '../../service/trace/file.ts';
+import { checkExposure } from './exposure.ts';
 import { diskMonitor, spaceReporter } from './health.ts';
 import { readPolicies } from './policy-file.ts';
 import { createService, type Service } from './service.ts';
@@ -107,7 +108,7 @@ export async function startNode(
   timeShift?: () => number,
   isEmbedded = false,
 ): Promise<RunningNode> {
-  checkPeerAuthentication(settings);
+  checkExposure(settings);
   for (const warn of [warnOfAddressSpace, warnOfMemory]) warn(log);
   const phases = new Phases();
   const directory = join(settings.data, settings.id);

@@ -77,6 +77,11 @@ export function nodeEndpoint(node: Address): Endpoint {
   return parsed.endpoint;
 }
 
+/** Whether only this machine can reach `address`, which is a normalized address or just its host. */
+export function isLoopback(address: string): boolean {
+  return /^(?:127(?:\.\d+){3}|localhost|\[::1\])(?::\d+)?$|^::1$/.test(address);
+}
+
 function nodeAt(endpoint: Endpoint): ParsedNode {
   return { kind: 'node', node: normalizeNode(endpoint), endpoint };
 }

@@ -3,13 +3,17 @@ import { once } from 'node:events';
 import { isIP } from 'node:net';
 import { isLocalHost } from '../../base/net/sockets.ts';
 import type { ListenAddress } from '../cluster/addresses.ts';
-import { nodeEndpoint, normalizeNode, parseNode } from '../cluster/addresses.ts';
+import { hostAndPort, isLoopback, nodeEndpoint, normalizeNode, parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance } from '../cluster/instance.ts';
 import { addressesOf, type Membership } from '../cluster/membership.ts';
 import type { LinkSettings } from '../transport/hello.ts';
 
 export const ALL_INTERFACES = ['::', '0.0.0.0'];
+
+const LISTEN_ADVICE =
+  'start every node with --tokens and --secret, or with --open, and without a loopback address in --listen. ' +
+  'See docs/setup.md#secure-a-cluster';
 
 type Identified =
   | { readonly type: 'self'; readonly self: Address }
@@ -45,9 +49,11 @@ export async function identify(nodes: readonly Address[], options: IdentityOptio
   const found = local.length > 0 ? local : await findSelf(nodes);
   const [self, ...others] = found;
   if (self === undefined) {
-    const reason =
-      `none of ${nodes.join(', ')} is this node, which listens on port ${listen.port}; ` +
-      'correct the list, or start the node with --advertise';
+    const cause =
+      isLoopback(listen.host) && !nodes.every(isLoopback)
+        ? `only on ${hostAndPort(listen)}, where other machines cannot reach it; ${LISTEN_ADVICE}`
+        : `on port ${listen.port}; correct the list, or start the node with --advertise`;
+    const reason = `none of ${nodes.join(', ')} is this node, which listens ${cause}`;
     return { type: 'unidentified', reason };
   }
   return others.length === 0 ? { type: 'self', self } : sameNode(found);
@@ -110,10 +116,6 @@ async function addressSeenBy(
   // While a machine boots, it may only have a link-local address, which is invalid.
   const parsed = parseNode(normalizeNode({ host: own, port: listen.port }));
   return parsed.kind === 'node' ? parsed.node : null;
-}
-
-function isLoopback(host: string): boolean {
-  return host === '::1' || host.startsWith('127.');
 }
 
 /** The local source address for packets to `address`, or null if there is no route. Nothing is actually sent. */

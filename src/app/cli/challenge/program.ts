@@ -2,6 +2,7 @@
 import { Command } from 'commander';
 import { checkFileSystem } from '../../../consensus/store/data-directory.ts';
 import { idArgument, type Settings, settingOptions } from '../../../service/settings.ts';
+import { ALL_ADDRESSES } from '../../node/exposure.ts';
 import { runProgram } from '../exit.ts';
 import { runNode } from '../run.ts';
 import type { DirectoryChoice } from './data-directory.ts';
@@ -26,14 +27,22 @@ Without --data, the data is stored next to the program. If that fails, the node
 tries /var/tmp, /tmp, $TMPDIR, $HOME and the working directory. Each ID and each
 extracted copy of the program has its own data.`,
   );
-for (const option of settingOptions()) program.addOption(option);
+// The challenge has no tokens, and asks for writes in a minority.
+for (const option of settingOptions()) {
+  if (option.name() === 'listen') {
+    option.description = 'address to listen on for HTTP clients and peers';
+    option.default(ALL_ADDRESSES, '[::]:7777, all addresses');
+  }
+  if (option.name() === 'minority') option.default('accept');
+  if (option.name() !== 'open') program.addOption(option);
+}
 
 export function runChallenge(
   findDirectory: (id: string, attempt: DirectoryChoice['attempt']) => Promise<string>,
 ): void {
   program.action(async (id: string, options: ChallengeOptions) => {
     const data = options.data ?? (await findDirectory(id, checkFileSystem));
-    await runNode({ ...options, id, data }, false);
+    await runNode({ ...options, id, data, open: true }, false);
   });
   runProgram(program);
 }

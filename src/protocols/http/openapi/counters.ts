@@ -144,7 +144,7 @@ const add = {
       headers: [...COUNTED, 'Counter-Applied?', 'Counter-TTL-Ms?', 'Counter-Held?', ...LIMITS, ...NOTICES],
     }),
     202: success(
-      'The increment is durable on this node, and will be applied exactly once when a majority is reachable.',
+      'Only with `--minority accept`: the increment is durable on this node, and will be applied exactly once when a majority is reachable.',
       {
         headers: ['Counter-Outcome', 'Counter-Node?'],
         json: { name: 'apples', outcome: 'recorded' },
