@@ -30,7 +30,10 @@ static_resources:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: { cluster_name: quorate }
-                          initial_metadata: [{ key: authorization, value: Bearer YOUR_TOKEN }]
+                          initial_metadata:
+                            - { key: authorization, value: Bearer YOUR_TOKEN }
+                            # Makes a retry count once. Don't use x-request-id, which a client may be able to choose.
+                            - { key: quorate-request-id, value: "%UNIQUE_ID%" }
                           retry_policy:
                             retry_on: unavailable,5xx
                             num_retries: 2

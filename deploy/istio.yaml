@@ -29,7 +29,10 @@ spec:
                 envoy_grpc:
                   cluster_name: outbound|8081||quorate.default.svc.cluster.local
                   authority: quorate.default.svc.cluster.local
-                initial_metadata: [{ key: authorization, value: Bearer YOUR_TOKEN }]
+                initial_metadata:
+                  - { key: authorization, value: Bearer YOUR_TOKEN }
+                  # Makes a retry count once. Don't use x-request-id, which a client may be able to choose.
+                  - { key: quorate-request-id, value: "%UNIQUE_ID%" }
                 retry_policy:
                   retry_on: unavailable,5xx
                   num_retries: 2

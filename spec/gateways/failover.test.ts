@@ -19,7 +19,7 @@ const LEFT = 16;
 /** Each end user's requests in flight. */
 const LANES = 2;
 /** A gateway that fails open too early admits more than the limit. */
-const OPTIONS: readonly Variant[] = ['with request IDs', 'failing open'];
+const OPTIONS: readonly Variant[] = ['failing open'];
 
 const installed = GATEWAYS.filter(isInstalled);
 const stack = new AsyncDisposableStack();
@@ -92,7 +92,7 @@ async function survive(t: ExecutionContext, fault: Fault, role: Role): Promise<v
   for (const { gateway, left, admitted, errors } of all) {
     const about = `${gateway.name} admitted ${admitted} of ${left}\n${gateway.log().slice(-2_000)}`;
     t.deepEqual(errors, [], about);
-    if (gateway.variants.includes('with request IDs')) t.is(admitted, left, about);
+    if (!gateway.name.startsWith('Traefik')) t.is(admitted, left, about);
     else t.true(admitted <= left && admitted >= left / 2, about);
   }
   for (const gateway of gateways) {

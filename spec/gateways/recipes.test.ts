@@ -35,7 +35,7 @@ async function startRelay(t: ExecutionContext, port: number) {
       .on('close', () => node.destroy())
       .pipe(node);
     node.on('data', (chunk) => {
-      if (isCheck && relay.isForgetful) socket.end(UNAVAILABLE);
+      if (isCheck && relay.isForgetful) socket.end(relay.hangsUp ? '' : UNAVAILABLE);
       else if (isCheck && relay.delay) void relay.delay().then(() => socket.write(chunk));
       else socket.write(chunk);
     });
@@ -50,6 +50,8 @@ async function startRelay(t: ExecutionContext, port: number) {
   const relay = {
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     isForgetful: false,
+    /** A forgetful relay sends no 503 either. */
+    hangsUp: false,
     /** The response to a check waits for this. */
     delay: null as (() => Promise<void>) | null,
     sockets,
@@ -142,11 +144,38 @@ for (const gateway of GATEWAYS) {
     t.is(received.length, 1);
   });
 
-  checkVariant('with request IDs', 'counts a request once, however many nodes it tries', async (t, setup) => {
-    const { send, relays, counted } = await start(t, gateway, setup);
-    for (const relay of relays.slice(0, 2)) relay.isForgetful = true;
-    for (const _ of relays) t.is((await send({ headers: HOSTILE })).status, 200);
-    t.is(await counted(), relays.length);
+  if (name !== 'Traefik')
+    check(`${name} counts a request once, however many nodes it tries`, async (t) => {
+      const { send, relays, counted } = await start(t, gateway);
+      for (const relay of relays.slice(0, 2)) relay.isForgetful = true;
+      for (const _ of relays) t.is((await send({ headers: HOSTILE })).status, 200);
+      t.is(await counted(), relays.length);
+    });
+
+  if (name === 'nginx')
+    check('nginx counts a request once across an internal redirect', async (t) => {
+      const edit = (recipe: string) =>
+        recipe.replace('location / {', 'location /files { auth_request /_quorate; try_files /none /; }\n$&');
+      const { send, counted } = await start(t, gateway, { edit });
+      t.is((await send({ path: '/files' })).status, 200);
+      t.is(await counted(), 1);
+    });
+
+  checkVariant('with plans', 'bills a request once if responses are lost', async (t, setup) => {
+    const node = await serve(t);
+    node.service.policies = parsePolicies(
+      'policies: { api: { prefix: "api:", expire: never, history: 1, limit: 99/month } }',
+    );
+    const relays = await Promise.all([1, 2, 3].map(() => startRelay(t, node.port)));
+    const addresses = relays.map(({ address }) => address);
+    const { send } = await startGateway(t, gateway, addresses, setup);
+    const order = () => send({ headers: { ...HOSTILE, 'X-Customer': 'acme' } });
+    for (const _ of relays) t.is((await order()).status, 200);
+    for (const relay of relays) relay.isForgetful = relay.hangsUp = true;
+    t.is((await order()).status, 503);
+    for (const relay of relays) relay.hangsUp = false;
+    t.is((await order()).status, 503);
+    t.is(Number((await ask(node.port, 'GET', '/counter/api:acme/consistent_value')).text), 5);
   });
 
   checkVariant('across continents', 'waits for a busy counter instead of asking again', async (t, setup) => {
@@ -230,7 +259,9 @@ for (const gateway of GATEWAYS) {
     t.is((await order()).status, 200);
     t.like(await order(), { status: 429, headers: { 'retry-after': '3600', 'x-should-retry': 'false' } });
     await assign('pro');
-    t.like(await order(), { status: 200, headers: { 'ratelimit-policy': '"1h";q=9;w=3600' } });
+    const upgraded = await order();
+    const reported = name === 'Traefik' ? received[1] : upgraded.headers;
+    t.deepEqual([upgraded.status, reported?.['ratelimit-policy']], [200, '"1h";q=9;w=3600']);
     t.deepEqual(
       received.map((headers) => headers['x-customer']),
       ['acme', 'acme'],

@@ -20,13 +20,7 @@ import { PROXIES, type ProxyProgram, runProxy, type Scope } from '../cluster/pro
 export const LIMIT = 100;
 
 /** Each is a heading like "#### nginx with TLS", followed by `diff` blocks that change the recipe. */
-export type Variant =
-  | 'with TLS'
-  | 'with request IDs'
-  | 'across continents'
-  | 'with a cost'
-  | 'failing open'
-  | 'with plans';
+export type Variant = 'with TLS' | 'across continents' | 'with a cost' | 'failing open' | 'with plans';
 
 export interface Gateway extends ProxyProgram {
   /** The paths of the recipe's second and further code blocks, like `/etc/haproxy/quorate.lua`. */

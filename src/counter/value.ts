@@ -340,9 +340,23 @@ export type Expiry =
   | { readonly type: 'lifetime'; readonly time: number }
   /**
    * HTTP's `expire`: resets the TTL to the duration `time`, or to the end of the last meter or hold if that is later.
-   * Like a `lifetime`, it also sets a missing TTL if the operation is rejected.
+   * Like a `lifetime`, it also sets a missing TTL if the operation is rejected. With `isDefault`, as in a gateway's
+   * check, it applies only to a counter that the operation creates, or that already has this same TTL.
    */
-  | { readonly type: 'idle'; readonly time: number };
+  | { readonly type: 'idle'; readonly time: number; readonly isDefault?: true | undefined };
+
+export function isDefaultTtl(expiry: Expiry | null): boolean {
+  return expiry?.type === 'idle' && expiry.isDefault === true;
+}
+
+/** Whether `expiry` is only a default, and the counter is permanent or has a TTL of its own. */
+export function overridesDefault({ exists, ttl }: Value, expiry: Expiry | null): boolean {
+  if (expiry?.type !== 'idle' || !expiry.isDefault) return false;
+  if (ttl === null) return exists;
+  if (ttl.kind === 'idle') return ttl.ends - (ttl.extension ?? 0) - ttl.from !== expiry.time;
+  // A pure token bucket loses its TTL on any other write, and must not become permanent.
+  return ttl.kind !== 'bucket';
+}
 
 export function setsTtl(expiry: Expiry | null): boolean {
   return expiry !== null && expiry.type !== 'never';
@@ -420,10 +434,10 @@ export function decodeConditions(from: ByteReader): Condition[] {
   });
 }
 
-const EXPIRIES = [null, 'never', 'in', 'at', 'lifetime', 'idle'] as const;
+const EXPIRIES = [null, 'never', 'in', 'at', 'lifetime', 'idle', 'default'] as const;
 
 export function encodeExpiry(to: ByteWriter, expiry: Expiry | null): void {
-  to.natural(EXPIRIES.indexOf(expiry?.type ?? null));
+  to.natural(EXPIRIES.indexOf(isDefaultTtl(expiry) ? 'default' : (expiry?.type ?? null)));
   if (expiry === null || expiry.type === 'never') return;
   to.natural(expiry.time);
   if (expiry.type === 'in' || expiry.type === 'at') to.natural(expiry.keepsFirst ? 1 : 0);
@@ -434,6 +448,7 @@ export function decodeExpiry(from: ByteReader): Expiry | null {
   if (type === null) return null;
   if (type === 'never') return { type };
   const time = from.choice(MAX_TIME_MS, 'expiry time');
+  if (type === 'default') return { type: 'idle', time, isDefault: true };
   if (type === 'lifetime' || type === 'idle') return { type, time };
   return { type, time, keepsFirst: from.choice(2, 'expiry flag') === 1 };
 }

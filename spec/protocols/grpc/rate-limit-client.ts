@@ -53,11 +53,12 @@ export function rateLimitClient(t: ExecutionContext, address: string) {
   const { path, requestSerialize, responseDeserialize } = METHOD;
   return (
     descriptors: readonly object[],
-    { domain = 'edge', hitsAddend = 0, token = '', timeoutMs = Infinity } = {},
+    { domain = 'edge', hitsAddend = 0, token = '', requestId = '', timeoutMs = Infinity } = {},
   ) =>
     new Promise<Reply>((resolve) => {
       const metadata = new Metadata();
       if (token !== '') metadata.set('authorization', `Bearer ${token}`);
+      if (requestId !== '') metadata.set('quorate-request-id', requestId);
       const request = { domain: Buffer.from(domain), descriptors, hitsAddend };
       client.makeUnaryRequest(
         path,

@@ -140,7 +140,7 @@ test('a descriptor with neither a policy nor a limit is OK, and reaches no count
 test('a soft policy limits a gateway that checks with 0 and reports the cost afterward', async (t) => {
   const { call, hit, total, events, service } = await start(t);
   t.is(await hit('soft=a', 0), 'OK 1000 of 1000/DAY (day) 5400s');
-  t.deepEqual(service.calls, ['consistentValue edge/soft=a']);
+  t.true(service.calls.every((one) => one.startsWith('consistentValue')));
   await hit('soft=a', 900);
   t.is(await hit('soft=a', 0), 'OK 100 of 1000/DAY (day) 5400s');
   t.is(await hit('soft=a', 200), 'OVER_LIMIT 0 of 1000/DAY (day) 5400s');

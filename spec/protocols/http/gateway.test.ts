@@ -307,16 +307,17 @@ test("the fast path and Koa give the same responses to a gateway's requests", as
   }
 });
 
-test('a cost is admitted as a whole, and a cost of 0 only checks that something remains', async (t) => {
+test('a cost is admitted as a whole, and a cost of 0 only checks for room', async (t) => {
   const { check } = await start(t);
   for (const [cost, status, remaining, wait] of [
     [0, 200, 5],
-    [6, 429, 5],
     [3, 200, 2],
-    [3, 429, 2, '60'],
     [0, 200, 2],
+    [3, 429, 2, '60'],
+    [0, 429, 2, '60'],
     [2, 200, 0],
     [0, 429, 0, '60'],
+    [6, 429, 0],
   ]) {
     const response = await check(`cost=${cost}&limit=5/1m`);
     t.like(response, { status, headers: { 'retry-after': wait } });

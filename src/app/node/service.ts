@@ -61,6 +61,7 @@ import type {
   Watcher,
 } from '../../service/api/service.ts';
 import { Shadow } from '../../service/api/shadow.ts';
+import { Shortfalls } from '../../service/api/shortfalls.ts';
 import { Turnstile } from '../../service/api/turnstile.ts';
 import { backupOf, statesUnder } from '../../service/backup/export.ts';
 import type { CounterCore } from '../../service/counter-core.ts';
@@ -145,6 +146,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly execute: Execute;
   readonly keyRetention: number;
   readonly shadow: Shadow;
+  readonly shortfalls: Shortfalls;
   readonly turnstile = new Turnstile();
   readonly policyMetrics: PolicyMetrics;
   policies: Policies | null = null;
@@ -180,7 +182,9 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.policyMetrics = options.policyMetrics ?? new PolicyMetrics();
     this.#periods = new PeriodCheck(node.clock, this, this.#executeIfSpace);
     this.shadow = new Shadow(this, this.#periods.execute);
-    this.execute = this.shadow.wrap(withPolicies(this.#periods.execute, this, options.log));
+    this.shortfalls = new Shortfalls(this, this.#periods.execute);
+    const governed = this.shortfalls.wrap(withPolicies(this.#periods.execute, this, options.log));
+    this.execute = this.shadow.wrap(governed);
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#logLeader = leaderLog(options.log);
     this.#reasons = {

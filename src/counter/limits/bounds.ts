@@ -14,6 +14,7 @@ import {
   encodeExpiry,
   isTooLarge,
   NOTHING,
+  overridesDefault,
   type Ttl,
   ttlFrom,
   type Value,
@@ -400,6 +401,7 @@ function balanceIn({ meters, account }: Value, { limits, terms }: Bounds, now: n
 /** The TTL after a request with these bounds is admitted. Pass it to `valueWith`, which sets the end of a `bucket` TTL. */
 export function ttlAfter(value: Value, bounds: Bounds, now: number): Ttl | null {
   const { min, max, limits, expiry } = bounds;
+  if (overridesDefault(value, expiry)) return value.ttl;
   const isOnlyRate =
     limits.length > 0 &&
     min === null &&
@@ -423,7 +425,7 @@ function afterRejection(value: Value, amount: bigint, bounds: Bounds, now: numbe
     (max === null || amount <= max) &&
     (min === null || amount >= min) &&
     limits.every((limit) => amount <= limit.max);
-  if (!lacksTtl || !fitsEmptyCounter()) return value;
+  if (!lacksTtl || overridesDefault(value, expiry) || !fitsEmptyCounter()) return value;
   return valueWith(value.total, true, ttlFrom(null, expiry, now), value.meters, value.holds, value.account);
 }
 

@@ -5,6 +5,7 @@ import { type Bounds, boundsAt } from '../../counter/limits/bounds.ts';
 import { boundsFrom } from '../../counter/policy/bounds.ts';
 import { digestOf, filled, namePart, valuesIn } from '../../counter/policy/patterns.ts';
 import type { Policies } from '../../counter/policy/policies.ts';
+import { CHECK_EXPIRY } from '../../service/api/decision.ts';
 
 /** As proto-loader decodes rate-limit.proto with `defaults: true, longs: BigInt`. */
 export interface Descriptor {
@@ -39,14 +40,14 @@ export function unitOf(period: string): number {
   return UNIT_BY_NAME.get(period) ?? 0;
 }
 
-/** How long an idle counter without a policy is kept. It also stays until its limits have reset. */
-const EXPIRY = { type: 'idle', time: 60_000 } as const;
-
 /** The bounds of a descriptor's own limit at `now`, in Unix milliseconds. Null if its unit is unknown. */
 export function overrideBounds({ requestsPerUnit, unit }: Override, now: number): Bounds | null {
   const period = UNITS.find((one) => one.unit === unit)?.period;
   if (period === undefined) return null;
-  return boundsAt(boundsFrom({ limit: [{ max: BigInt(requestsPerUnit), period }], expire: EXPIRY }), now);
+  return boundsAt(
+    boundsFrom({ limit: [{ max: BigInt(requestsPerUnit), period }], expire: CHECK_EXPIRY }),
+    now,
+  );
 }
 
 /**

@@ -16,7 +16,12 @@ import type { Client } from '../../service/auth/access.ts';
 import type { ProtocolMetrics } from '../../service/statistics/metrics.ts';
 import { CALL_BYTES, type GrpcCall, type GrpcFailure, overloadFailure } from './call.ts';
 import type { GrpcRespond, Method } from './dispatcher.ts';
-import { type RateLimitRequest, shouldRateLimit, unmatchedReporter } from './rate-limit.ts';
+import {
+  type RateLimitRequest,
+  REQUEST_ID_HEADER,
+  shouldRateLimit,
+  unmatchedReporter,
+} from './rate-limit.ts';
 
 /** The tags and lengths in a request. Each entry of a descriptor has six. */
 const MAX_GRPC_VARINTS = 32_768;
@@ -133,7 +138,16 @@ function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
     if (pool.refusal(client) !== null) return done(overloadFailure(service, TOO_MANY_CALLS));
     const descriptors = Math.min(request.descriptors.length, MAX_DESCRIPTORS_PER_CALL);
     const bytes = CALL_BYTES + 2 * length + descriptors * DESCRIPTOR_BYTES;
-    const context = { service, client, execute: client.limit(options), metrics, logs, onUnmatched };
+    const requestId = call.headers[REQUEST_ID_HEADER]?.toString();
+    const context = {
+      service,
+      client,
+      execute: client.limit(options),
+      metrics,
+      logs,
+      onUnmatched,
+      requestId,
+    };
     pool.add(client, bytes);
     const respond: GrpcRespond = (failure, response) => {
       gate.leave(ticket);

@@ -1,4 +1,5 @@
 /** Envoy's rate limit service (docs/envoy.md). Each descriptor becomes one addition or one read, and those that are billed go last. */
+import { hash } from 'node:crypto';
 import { status } from '@grpc/grpc-js';
 import { MAX_ALL_OR_NOTHING, MAX_DESCRIPTORS_PER_CALL } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';
@@ -17,6 +18,7 @@ import {
   isQuery,
   preview,
 } from '../../service/api/decision.ts';
+import { requestIdError, requestKey } from '../../service/api/keys.ts';
 import { shadowName } from '../../service/api/names.ts';
 import { policyRejection } from '../../service/api/policies.ts';
 import type { Client } from '../../service/auth/access.ts';
@@ -47,7 +49,12 @@ export interface RateLimitContext extends Gateway {
   /** The authenticated caller. */
   readonly client: Client;
   readonly onUnmatched: OnUnmatched;
+  /** The call's REQUEST_ID_HEADER, if it has one. */
+  readonly requestId?: string | undefined;
 }
+
+/** The metadata that makes a retry count once. `x-request-id` is ignored, because an end user may have chosen it. */
+export const REQUEST_ID_HEADER = 'quorate-request-id';
 
 /** Called for each descriptor that has neither a policy nor a limit of its own. */
 type OnUnmatched = (source: Source) => void;
@@ -166,7 +173,18 @@ function hitsOf(
     if (details !== null) return { code: status.PERMISSION_DENIED, details };
     hits.push({ counter, policy, add, source: { domain: prefix, entries } });
   }
-  return hits;
+  return context.requestId === undefined ? hits : withKeys(hits, context.requestId);
+}
+
+/** The keys cover the whole call, because a gateway may use one ID for a check and for the report of its cost. */
+function withKeys(hits: readonly Hit[], id: string): Hit[] | GrpcFailure {
+  const error = requestIdError(REQUEST_ID_HEADER, id);
+  if (error !== null) return invalid(error);
+  const call = hash(
+    'sha256',
+    JSON.stringify([id, hits.map(({ counter, add }) => [counter, `${add.amount}`])]),
+  );
+  return hits.map((hit, at) => ({ ...hit, key: requestKey(`${call}/${at}`) }));
 }
 
 function invalid(details: string): GrpcFailure {
@@ -228,7 +246,7 @@ export function unmatchedReporter(metrics: PolicyMetrics, log: Log): OnUnmatched
 }
 
 const SOFT_ADVICE =
-  'If costs are reported afterward, use a policy with `mode: soft`. An enforced limit drops each cost that does not fit, so it may never be reached.';
+  'If costs are reported afterward, use a policy with `mode: soft`. An enforced limit stops the checks once a cost does not fit, but does not count that cost.';
 const TIMED_OUT = 'the commit was not confirmed in time, so the hits may or may not be counted';
 
 function verdictOf(

@@ -31,6 +31,9 @@ const MAX_SDK_WAIT_MS = 60_000;
 /** The distinct reasons that each log of `/gateway` reports per minute. */
 const MAX_LOGGED_GATEWAY_PROBLEMS = 8;
 
+/** How long an idle counter that a check has created is kept, unless it has a policy. It also stays until its limits have reset. */
+export const CHECK_EXPIRY = { type: 'idle', time: 60_000, isDefault: true } as const;
+
 /** `execute` is that of the caller's token. */
 export interface Gateway extends Api {
   /** Counts a check that fails before it reaches `execute`. */
@@ -99,7 +102,7 @@ export function retryAdvice(waitMs: number): Readonly<Record<string, string>> {
 /** Envoy doesn't retry a response with this header, whatever its status. */
 export const ENVOY_NO_RETRY = { 'x-envoy-ratelimited': 'true' };
 
-/** An amount of 0 asks whether anything remains. Adding 0 can't tell, because it always fits. A refund of 0 is still a refund. */
+/** An amount of 0 asks whether there is room for another call. Adding 0 can't tell, because it always fits. A refund of 0 is still a refund. */
 export function isQuery({ amount, saturates }: Add): boolean {
   return amount === 0n && !saturates;
 }
@@ -120,9 +123,34 @@ export function preview(gateway: Gateway, request: GatewayCheck, done: OnDecisio
   const { counter } = request;
   const failure = failureIfIsolated(gateway, counter, true);
   if (failure !== null) return void done(failure);
-  gateway.execute(accountRead(counter, gateway.service), (result) =>
-    done(result.type === 'read' ? queried(gateway, request, result) : failed(gateway, counter, result)),
-  );
+  const { service } = gateway;
+  const { add } = request;
+  let read: Result<'linearizable read'> | undefined;
+  let needed: bigint | Unavailable | Unknown | undefined = isQuery(add) ? undefined : add.amount;
+  const decide = () => {
+    if (read === undefined || needed === undefined) return;
+    if (read.type !== 'read') return done(failed(gateway, counter, read));
+    if (typeof needed !== 'bigint') return done(failed(gateway, counter, needed));
+    const decision = queried(gateway, { counter, add: { ...add, amount: needed } }, read);
+    if (isQuery(add) && needed > 1n && isAdmission(decision)) service.shortfalls.clear(counter, needed);
+    done(decision);
+  };
+  gateway.execute(accountRead(counter, service), (result) => {
+    read = result;
+    // A failure doesn't wait for the other read, and a request that is shed doesn't start it.
+    if (result.type !== 'read') needed ??= result;
+    decide();
+  });
+  if (needed === undefined)
+    service.shortfalls.needed(counter, (found) => {
+      if (needed !== undefined) return;
+      needed = found;
+      decide();
+    });
+}
+
+function isAdmission(decision: Decision): boolean {
+  return decision.type === 'judged' && decision.verdict.type === 'admitted';
 }
 
 /** A read, or a write at a slow node, would wait for its timeout while another node could respond. */
@@ -140,7 +168,7 @@ const ABORTED = unavailable('the cluster aborted the charge of several counters;
 
 /**
  * Like `check` for 1 to MAX_ALL_OR_NOTHING distinct counters, which are charged all or nothing. The amounts must be
- * positive. Calls `done` exactly once for each request.
+ * positive. The first request's key covers all of them. Calls `done` exactly once for each request.
  */
 export function checkTogether<R extends GatewayCheck>(
   gateway: Gateway,
@@ -161,8 +189,9 @@ export function checkTogether<R extends GatewayCheck>(
     isEnforced: add.isEnforced,
   }));
   const settle = (request: R, reply: PartResult) => done(request, charged(gateway, request, reply));
-  const key = requestKey(randomUUID());
-  gateway.execute({ type: 'all or nothing', parts, key, isKeyGenerated: true, holdTtl: null }, (result) => {
+  const key = first.key ?? requestKey(randomUUID());
+  const isKeyGenerated = key !== first.key;
+  gateway.execute({ type: 'all or nothing', parts, key, isKeyGenerated, holdTtl: null }, (result) => {
     const cause = 'cause' in result && result.cause?.result.type !== 'hold ended' ? result.cause : undefined;
     if (result.type === 'all')
       for (const [at, reply] of result.results.entries()) settle(requests[at] as R, reply);
@@ -262,10 +291,9 @@ function queried(gateway: Gateway, { counter, add }: GatewayCheck, source: Read)
   const { service } = gateway;
   const { state, time } = source;
   const policy = service.policyOf(counter);
-  const one = isQuery(add) ? { ...add, amount: 1n } : add;
   const resolved =
-    policy === null ? undefined : underPlan({ ...one, policy }, policy.resolve(state.assignment, time));
-  const bounds: Charge = boundsAt(resolved ?? one, time);
+    policy === null ? undefined : underPlan({ ...add, policy }, policy.resolve(state.assignment, time));
+  const bounds: Charge = boundsAt(resolved ?? add, time);
   if (bounds.mode === 'plan unknown') {
     service.policyMetrics.unknownPlans += 1;
     logUnknownPlan(gateway.logs.byPolicy, counter, resolved?.plan);
@@ -274,7 +302,7 @@ function queried(gateway: Gateway, { counter, add }: GatewayCheck, source: Read)
   const value = valueAt(state, time);
   const result = addWithin(
     value,
-    one.amount,
+    add.amount,
     bounds.mode === 'soft' ? { ...bounds, mode: undefined } : bounds,
     time,
   );

@@ -2,7 +2,13 @@
 
 import { hash } from 'node:crypto';
 import { ByteWriter } from '../../base/bytes.ts';
-import { MAX_SEQUENCE_LEAD_MS, MIN_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../base/limits.ts';
+import {
+  MAX_KEY_BYTES,
+  MAX_SEQUENCE_LEAD_MS,
+  MIN_RETENTION_MS,
+  SEQUENCE_RETENTION_MS,
+} from '../../base/limits.ts';
+import { quote } from '../../base/observe/quote.ts';
 import { ID_LENGTH } from '../../consensus/register/recent-entries.ts';
 import { DIGEST_LENGTH } from '../../counter/entries/digest.ts';
 import { type Key, NAMESPACES } from '../../counter/entries/entry.ts';
@@ -53,6 +59,19 @@ export function parseSequence(text: string, keyTime: number): KeyName | 'invalid
  */
 export function plainKey(text: string, retention: number): KeyName {
   return { id: idOf('key', text), retention, sequence: null };
+}
+
+const REQUEST_ID = /^[\w.:+/=@-]+$/;
+/** What HAProxy and Envoy print for a missing value, and a name like `X-Request-Id`, which a gateway's other options would take. */
+const NOT_AN_ID = /^(?:-|(?:x-)?(?:(?:request|correlation|trace|unique|uu)[-_]?)?id)$/i;
+
+/**
+ * Why the option `name` of a gateway's request can't be `text`, or null if it can. A constant ID would make every request a replay,
+ * so whatever looks like an unexpanded placeholder is rejected.
+ */
+export function requestIdError(name: string, text: string): string | null {
+  if (text.length <= MAX_KEY_BYTES && REQUEST_ID.test(text) && !NOT_AN_ID.test(text)) return null;
+  return `${name} must be a unique ID of 1 to ${MAX_KEY_BYTES} letters, digits or "_.:+/=@-", not a placeholder or the name of a header; got ${quote(text)}`;
 }
 
 /** The key of a gateway's request. No idempotency key collides with it, because its first character is not a byte. */

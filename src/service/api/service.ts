@@ -12,7 +12,7 @@ import type { Assignment, Policy } from '../../counter/limits/policy.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import type { Policies } from '../../counter/policy/policies.ts';
 import type { Value } from '../../counter/value.ts';
-import type { Execute, Principal, Result, Unavailable } from './execute.ts';
+import type { Execute, Principal, Result, Unavailable, Unknown } from './execute.ts';
 
 /** Everything that a client protocol needs from the node. */
 export interface Api {
@@ -145,6 +145,12 @@ export interface NodeService {
   readonly shadow: {
     /** Has that policy judge an addition that is not applied to `counter`. Without `mayWrite`, it counts as unjudged. */
     judgeOnly(counter: string, add: Add, mayWrite: boolean, principal: Principal, done: () => void): void;
+  };
+  readonly shortfalls: {
+    /** Reads the room that a gateway's check of 0 must find in `counter`. That is 1, unless an amount has just failed to fit. */
+    needed(counter: string, done: (needed: bigint | Unavailable | Unknown) => void): void;
+    /** Call this when a check has found that room. */
+    clear(counter: string, needed: bigint): void;
   };
   readonly policyMetrics: PolicyEvents;
   /** Reports a counter's value to `watcher` until the returned function is called. */

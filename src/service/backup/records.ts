@@ -381,7 +381,7 @@ const LimitRecord = z.discriminatedUnion('type', [
 const ExpiryRecord = z.discriminatedUnion('type', [
   z.strictObject({ type: z.literal('never') }),
   z.strictObject({ type: z.literal('window'), time: Length }),
-  z.strictObject({ type: z.literal('idle'), time: Length }),
+  z.strictObject({ type: z.literal('idle'), time: Length, isDefault: z.literal(true).optional() }),
   z.strictObject({ type: z.enum(['in', 'at']), time: Time, keepsFirst: z.boolean() }),
 ]);
 

@@ -290,7 +290,8 @@ function drawBounds(random: SeededRandom): Bounds {
   const rate = { type: 'bucket', max: 8n, length: 700, count: 1n } as const;
   if (random.chance(0.1)) return { min: null, max: null, limits: [rate], expiry: null };
   const time = random.pick([1_500, 100_000]);
-  const expiry = random.pick([null, null, { type: 'lifetime', time }, { type: 'idle', time }] as const);
+  const idle = { type: 'idle', time, ...(time > 1_500 && { isDefault: true as const }) } as const;
+  const expiry = random.pick([null, null, { type: 'lifetime', time }, idle] as const);
   return {
     min: -10n,
     max: random.pick([20n, 60n, null]),

@@ -276,6 +276,10 @@ export class Usage {
         : ttl;
     }
     if (expiry.type === 'never') return null;
+    if (expiry.type === 'idle' && expiry.isDefault && !isBucket) {
+      const isOwn = ttl === null ? !this.exists : ttl.kind === 'idle' && ttl.ends - ttl.from === expiry.time;
+      if (!isOwn) return ttl;
+    }
     if (expiry.type === 'at') return { kind: 'fixed', from: 0, ends: expiry.time };
     if (expiry.type === 'lifetime' && ttl !== null) return ttl;
     return { kind: expiry.type === 'idle' ? 'idle' : 'fixed', from: now, ends: now + expiry.time };

@@ -1,11 +1,12 @@
 /** Reads a gateway's request: the options in Quorate-Limit, and the counter of the end user. */
 
 import { hash } from 'node:crypto';
-import { MAX_KEY_BYTES, MAX_OPERATION_DIGITS } from '../../../base/limits.ts';
+import { MAX_OPERATION_DIGITS } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
 import type { Add } from '../../../counter/ops/add.ts';
 import { cached } from '../../../service/api/cache.ts';
-import { type KeyName, requestKey } from '../../../service/api/keys.ts';
+import { CHECK_EXPIRY } from '../../../service/api/decision.ts';
+import { type KeyName, requestIdError, requestKey } from '../../../service/api/keys.ts';
 import { InvalidName, nameFromBytes } from '../../../service/api/names.ts';
 import type { OverloadScope } from '../../../service/api/service.ts';
 import { subscriberOf } from '../client-address.ts';
@@ -15,7 +16,7 @@ import type { Call, HeaderFields } from '../route.ts';
 import { decodeName } from '../target.ts';
 import { withoutTrailingSpace } from './keys.ts';
 import { addOperationOf } from './operations.ts';
-import { EXPIRE, LIMIT_PARAMETERS } from './parameters.ts';
+import { LIMIT_PARAMETERS } from './parameters.ts';
 
 /** The name of a header that identifies the end user, in lowercase. */
 function headerParameter(name: string, description: string): Parameter<string> {
@@ -55,21 +56,15 @@ const COST: Parameter<bigint> = {
     );
   },
   description:
-    'The amount to add, by default 1. A cost of 0 adds nothing, and is rejected if nothing remains.',
+    'The amount to add, by default 1. A cost of 0 adds nothing, and is rejected if nothing remains, or if the last cost did not fit.',
   schema: { type: 'integer', minimum: 0 },
 };
 
-const REQUEST_ID = /^[\w.:+/=@-]+$/;
-/** What HAProxy and Envoy print for a missing value, and a name like `X-Request-Id`, which the other options would take. */
-const NOT_AN_ID = /^(?:-|(?:x-)?(?:(?:request|correlation|trace|unique|uu)[-_]?)?id)$/i;
-
-/** A constant ID would make every request a replay, so whatever looks like an unexpanded placeholder is rejected. */
 function idParameter(name: string, description: string): Parameter<string> {
   const parse = (text: string) => {
-    if (text.length <= MAX_KEY_BYTES && REQUEST_ID.test(text) && !NOT_AN_ID.test(text)) return text;
-    throw invalid(
-      `${name} must be a unique ID of 1 to ${MAX_KEY_BYTES} letters, digits or "_.:+/=@-", not a placeholder or the name of a header; got ${quote(text)}`,
-    );
+    const error = requestIdError(name, text);
+    if (error === null) return text;
+    throw invalid(error);
   };
   return { name, parse, description, schema: { type: 'string' } };
 }
@@ -105,9 +100,6 @@ const parseOverload = cached((text) => {
   return { node: Number(options.get(NODE) ?? 503), cluster: Number(options.get(CLUSTER) ?? 503) };
 });
 
-/** How long an idle counter is kept. It also stays until its limits have reset. */
-const EXPIRY = { expire: '1m' };
-
 export interface GatewayRequest {
   /** Null if the end user's ID is not valid. */
   readonly counter: string | null;
@@ -133,7 +125,7 @@ export function gatewayRequestOf({
   const identity = id === '' ? identityOf(fields, options) : null;
   // Decoding the whole name checks its length.
   const prefix = identity === null ? name : decodeName(`${segments[0]}/${identity}`);
-  const add = addOperationOf(prefix, options, cost, service);
+  const add = { ...addOperationOf(prefix, options, cost, service), expiry: CHECK_EXPIRY };
   const policy = service.policyOf(prefix);
   if (policy === null && add.limits.length === 0 && service.shadowOf(prefix) === null)
     throw invalid('Quorate-Limit requires limit or rate, like limit=100/1m, unless the counter has a policy');
@@ -152,7 +144,7 @@ export function gatewayRequestOf({
   };
 }
 
-const parseOptions = cached((text) => parseQuery(text, OPTIONS).withFields(EXPIRY, [EXPIRE], []));
+const parseOptions = cached((text) => parseQuery(text, OPTIONS));
 
 /** The values that differ between requests. They are replaced by a constant before the lookup, or they would flush the cache. */
 const PER_REQUEST = /(?<=^|&)(cost|request|hold)=([^&]*)/g;

@@ -1,0 +1,121 @@
+/**
+ * Makes a gateway's checks of 0 fail once a cost hasn't fit (docs/envoy.md, "LLM tokens"). An enforced limit rejects a report of 300
+ * when 100 remain, and those 100 would let every later check pass. So the rejection leaves a note in a hidden counter,
+ * which all nodes share: the room that a check must find. The note expires when the limit resets.
+ */
+import { roomBelow } from '../../counter/limits/bounds.ts';
+import { CALENDAR_MS } from '../../counter/limits/calendar.ts';
+import type { BatchedOperation } from '../../counter/operation.ts';
+import { isDefaultTtl, valueAt } from '../../counter/value.ts';
+import type { Decided, Execute, Request, Result, Unavailable, Unknown } from './execute.ts';
+import { shadowName } from './names.ts';
+import { type Charge, quotasOf, remainingIn, retryTimeOf } from './quotas.ts';
+import type { NodeService } from './service.ts';
+
+/** A `max` never resets, so its note lasts this long, unless there is more room before. */
+const MAX_NOTE_MS = CALENDAR_MS.month;
+
+interface Shortfall {
+  readonly needed: bigint;
+  /** A Unix time in milliseconds. */
+  readonly until: number;
+}
+
+/** No client can write to a shadow counter, so none has a shadow counter of its own. */
+function noteName(counter: string): string {
+  return shadowName(shadowName(counter));
+}
+
+export class Shortfalls {
+  readonly #node: Pick<NodeService, 'policyOf' | 'peek'>;
+  readonly #execute: Execute;
+
+  /** `execute` must not apply policies, whose prefixes may match a note. */
+  constructor(node: Pick<NodeService, 'policyOf' | 'peek'>, execute: Execute) {
+    this.#node = node;
+    this.#execute = execute;
+  }
+
+  /** Wraps `execute`. A rejection waits for its note, so that the next check sees it at any node. */
+  wrap(execute: Execute): Execute {
+    return (request, done, principal) => {
+      if (!this.#mayFallShort(request)) return execute(request, done, principal);
+      const respond = done as (result: Result) => void;
+      execute(request, (result) => this.#follow(request, result, () => respond(result)), principal);
+    };
+  }
+
+  /** See `NodeService.shortfalls`. */
+  needed(counter: string, done: (needed: bigint | Unavailable | Unknown) => void): void {
+    this.#execute(
+      { type: 'linearizable read', counter: noteName(counter), all: false, isEager: true },
+      (read) => done(read.type === 'read' ? valueAt(read.state, read.time).total || 1n : read),
+    );
+  }
+
+  /** See `NodeService.shortfalls`. A later note stays. */
+  clear(counter: string, needed: bigint): void {
+    this.#write(counter, { type: 'delete', only: [{ type: 'equal', total: needed }] }, () => {});
+  }
+
+  /** Whether it adds more than 1 under limits that a gateway may check: those of a policy, or a gateway's own. */
+  #mayFallShort(request: Request): boolean {
+    if (request.type === 'all or nothing') return request.holdTtl === null;
+    if (request.type === 'sum') return request.amount > 1n && this.#node.policyOf(request.counter) !== null;
+    if (request.type !== 'operations') return false;
+    for (const one of request.operations)
+      if (one.type === 'add' && one.amount > 1n)
+        return isDefaultTtl(one.expiry) || this.#node.policyOf(request.counter) !== null;
+    return false;
+  }
+
+  #follow(request: Request, result: Result, done: () => void): void {
+    const rejection = rejectionIn(request, result);
+    const shortfall = rejection && shortfallOf(rejection.charge, rejection.reply);
+    if (rejection === null || shortfall === null) return void done();
+    const { counter } = rejection;
+    // A client that keeps asking must not cause a write each time.
+    if ((this.#node.peek(noteName(counter))?.value.total ?? 0n) >= shortfall.needed) return void done();
+    const expiry = { type: 'at', time: shortfall.until, keepsFirst: false } as const;
+    this.#write(counter, { type: 'set', total: shortfall.needed, expiry, only: [] }, done);
+  }
+
+  /** If it fails, one more check passes, and the next report writes the note. */
+  #write(counter: string, operation: BatchedOperation, done: () => void): void {
+    this.#execute({ type: 'operations', counter: noteName(counter), operations: [operation] }, done);
+  }
+}
+
+/** The last addition of `request` that a plan's or a gateway's limit has rejected, or null. */
+function rejectionIn(request: Request, result: Result) {
+  if (result.type === 'none') {
+    const { cause: reply } = result;
+    return reply.resolved ? { counter: reply.part.name, charge: reply.resolved, reply } : null;
+  }
+  if (result.type !== 'applied' || (request.type !== 'sum' && request.type !== 'operations')) return null;
+  const at = result.replies.findLastIndex((one) => 'result' in one && one.result.type === 'out of bounds');
+  const reply = result.replies[at];
+  if (reply?.type !== 'applied') return null;
+  const operation = request.type === 'sum' ? null : request.operations[at];
+  const charge = reply.resolved ?? (operation?.type === 'add' ? operation : null);
+  return charge && { counter: request.counter, charge, reply };
+}
+
+/** Null if a check of 0 would fail anyway, or if no limit is the cause. */
+function shortfallOf(charge: Charge, { result, time }: Decided): Shortfall | null {
+  if (result.type !== 'out of bounds') return null;
+  const { amount, plan } = charge;
+  const full = quotasOf(charge, result.value, time).filter((one) => amount > remainingIn(one));
+  // Any room beyond this comes from a reset, an upgrade or credits, except in a bucket, which refills all the time.
+  const needs = full.map((one) => (one.policy === 'rate' ? amount : remainingIn(one) + 1n));
+  const ends = full.map(({ resetsAt, length }) => resetsAt ?? time + length);
+  const max = plan?.bounds.max ?? null;
+  if (max !== null && amount > roomBelow(result.value, max)) {
+    needs.push(roomBelow(result.value, max) + 1n);
+    ends.push(time + MAX_NOTE_MS);
+  }
+  let needed = 1n;
+  for (const one of needs) if (one > needed) needed = one;
+  if (needed === 1n) return null;
+  return { needed, until: Math.ceil(retryTimeOf(charge, result, time) ?? Math.max(...ends)) };
+}
