@@ -16,7 +16,14 @@ function callsOf(customer: unknown): string {
 }
 
 /** A plan that a subscription gives between two Unix times in seconds, where 0 stands for now. */
-type Term = { plan: string; seats: number; from: number; until: number; source: Stripe.Subscription };
+type Term = {
+  plan: string;
+  seats: number;
+  from: number;
+  until: number;
+  source: Stripe.Subscription;
+  item: Stripe.SubscriptionItem;
+};
 
 /** Stripe also calls it a trial when you give a paying customer free time by moving `trial_end`. */
 async function isFirstTrial(stripe: Stripe, { id, status, start_date, trial_start }: Stripe.Subscription) {
@@ -34,14 +41,15 @@ async function termsOf(stripe: Stripe, customer: string): Promise<Term[]> {
     const { id, status, items, trial_end, cancel_at, cancel_at_period_end } = source;
     if (status.startsWith('incomplete')) continue;
     const all = items.has_more ? stripe.subscriptionItems.list({ subscription: id }) : items.data;
-    for await (const { price, quantity: seats = 1, current_period_end } of all) {
+    for await (const item of all) {
+      const { price, quantity: seats = 1, current_period_end } = item;
       const { plan } = price.metadata;
       if (!plan) continue;
       const end = cancel_at ?? (cancel_at_period_end ? current_period_end : Infinity);
       const until = LIVE.includes(status) ? end : 0;
       const from = (await isFirstTrial(stripe, source)) ? (trial_end ?? 0) : 0;
-      terms.push({ plan, seats, from, until, source });
-      if (from > 0) terms.push({ plan: 'trial', seats, from: 0, until: Math.min(from, until), source });
+      terms.push({ plan, seats, from, until, source, item });
+      if (from > 0) terms.push({ plan: 'trial', seats, from: 0, until: Math.min(from, until), source, item });
     }
   }
   // The older of two equal subscriptions wins, so that a duplicate doesn't start a new cycle.
@@ -51,10 +59,10 @@ async function termsOf(stripe: Stripe, customer: string): Promise<Term[]> {
 
 const termAt = (terms: Term[], time: number) => terms.find(({ from, until }) => from <= time && time < until);
 
-/** The subscription whose cycle and card apply: that of the current plan, or else the last one to end. */
-function mainOf(terms: Term[]): Stripe.Subscription | undefined {
+/** The term whose cycle, taxes and way of paying apply: the current one, or else the last one to end. */
+function mainOf(terms: Term[]): Term | undefined {
   const endOf = ({ source }: Term) => source.ended_at ?? Number.MAX_SAFE_INTEGER;
-  return (termAt(terms, 0) ?? terms.toSorted((a, b) => endOf(b) - endOf(a))[0])?.source;
+  return termAt(terms, 0) ?? terms.toSorted((a, b) => endOf(b) - endOf(a))[0];
 }
 
 /** The current plan and the next one, which then takes over on time even if its webhook is late. */
@@ -63,11 +71,34 @@ function subscriptionOf(terms: Term[], hasSeats: boolean): Subscription {
     const term = termAt(terms, time);
     return { plan: term?.plan ?? 'free', max: hasSeats ? term?.seats : undefined };
   };
-  const main = mainOf(terms);
+  const main = mainOf(terms)?.source;
   const current = { ...phaseAt(0), anchor: main && dateOf(main.billing_cycle_anchor) };
   const times = terms.flatMap(({ from, until }) => [from, until]);
   const next = Math.min(...times.filter((time) => termAt(terms, time) !== termAt(terms, 0)));
   return next < Infinity ? { ...current, until: dateOf(next), then: phaseAt(next) } : current;
+}
+
+const idOf = (object: string | { id: string }) => (typeof object === 'string' ? object : object.id);
+
+/** An invoice of its own inherits nothing from the subscription, not even the card that Checkout has saved there. */
+function settingsOf({ source, item }: Term, isRefund: boolean) {
+  const { collection_method, days_until_due, default_payment_method, default_source } = source;
+  const invoice: Stripe.InvoiceCreateParams = {
+    collection_method,
+    ...(collection_method === 'send_invoice' && { days_until_due: days_until_due ?? 0 }),
+    ...(default_payment_method && { default_payment_method: idOf(default_payment_method) }),
+    ...(default_source && { default_source: idOf(default_source) }),
+    account_tax_ids: source.invoice_settings?.account_tax_ids?.map(idOf) ?? [],
+    default_tax_rates: source.default_tax_rates?.map(idOf) ?? [],
+    // Stripe Tax rejects negative amounts.
+    automatic_tax: { enabled: source.automatic_tax?.enabled === true && !isRefund },
+  };
+  const { tax_behavior } = item.price;
+  const line: Stripe.InvoiceItemCreateParams = {
+    tax_rates: item.tax_rates?.map(idOf) ?? [],
+    ...(tax_behavior && tax_behavior !== 'unspecified' && { tax_behavior }),
+  };
+  return { invoice, line };
 }
 
 export function billing(stripe: Stripe, quorate: Quorate, webhookSecret: string) {
@@ -109,16 +140,15 @@ export function billing(stripe: Stripe, quorate: Quorate, webhookSecret: string)
       if (over === 0n || rows.some(({ final }) => !final)) continue;
       // Stripe's keys stop concurrent runs. They expire after a day, but the metadata stays.
       const once = (step: string) => ({ idempotencyKey: `${customer} ${period} ${step}` });
-      // Checkout saves the card with the subscription, and not with the customer.
-      const card = mainOf(await termsOf(stripe, customer))?.default_payment_method;
-      const payment = { currency: 'usd', ...(typeof card === 'string' && { default_payment_method: card }) };
-      const draft = { customer, ...payment, metadata: { overage: period } };
+      const main = mainOf(await termsOf(stripe, customer));
+      const settings = main && settingsOf(main, over < 0n);
+      const draft = { ...settings?.invoice, customer, currency: 'usd', metadata: { overage: period } };
       const { id, status, lines } =
         invoices.find(({ metadata }) => metadata?.overage === period) ??
         (await stripe.invoices.create(draft, once('invoice')));
       if (status !== 'draft') continue;
       const [amount, description] = [Number(over * CENTS_PER_CALL), `${over} extra calls, ${period}`];
-      const item = { customer, invoice: id, amount, currency: 'usd', description };
+      const item = { ...settings?.line, customer, invoice: id, amount, currency: 'usd', description };
       if (lines.data.length === 0) await stripe.invoiceItems.create(item, once('item'));
       await stripe.invoices.finalizeInvoice(id, { auto_advance: true }, once('finalize'));
     }

@@ -9,12 +9,15 @@ export const WEBHOOK_SECRET = 'whsec_test';
 
 export type SignedEvent = readonly [body: string, signature: string];
 
+/** As the request had them, with names like `automatic_tax[enabled]`. */
+type Parameters = Readonly<Record<string, string>>;
+
 interface Invoice {
   readonly id: string;
   readonly customer: string | null;
   readonly metadata: { readonly overage: string | null };
-  readonly lines: { readonly data: { readonly amount: number }[] };
-  readonly default_payment_method: string | null;
+  readonly lines: { readonly data: { readonly amount: number; readonly parameters: Parameters }[] };
+  readonly parameters: Parameters;
   status: 'draft' | 'open';
 }
 
@@ -111,7 +114,7 @@ export class StripeStub {
         id: `in_${this.invoices.length}`,
         customer,
         metadata,
-        default_payment_method: parameters.get('default_payment_method'),
+        parameters: Object.fromEntries(parameters),
         status: 'draft',
         lines: { data: [] },
       });
@@ -120,7 +123,10 @@ export class StripeStub {
     const id = parameters.get('invoice') ?? /(\w+)\/finalize$/.exec(request)?.[1];
     const invoice = this.invoices.find((one) => one.id === id) as Invoice;
     if (request === 'POST /v1/invoiceitems')
-      invoice.lines.data.push({ amount: Number(parameters.get('amount')) });
+      invoice.lines.data.push({
+        amount: Number(parameters.get('amount')),
+        parameters: Object.fromEntries(parameters),
+      });
     else invoice.status = 'open';
     return invoice;
   }

@@ -42,7 +42,12 @@ async function travelTo(time: string): Promise<void> {
 }
 
 /** A metered price has no quantity, and an add-on has no plan. */
-type Item = { readonly plan?: string; readonly quantity?: number };
+type Item = {
+  readonly plan?: string | undefined;
+  readonly quantity?: number;
+  readonly taxBehavior?: string;
+  readonly taxRate?: string;
+};
 const [METERED, ADD_ON]: [Item, Item] = [{}, { quantity: 1 }];
 
 /** `plan` and `seats` are those of one item, which is listed between the items `before` and `after`. */
@@ -72,11 +77,14 @@ class Subscription {
 
   update(change: Change, type: Stripe.Event.Type = 'customer.subscription.updated'): SignedEvent {
     const { id, plan, seats, before, after } = Object.assign(this.#fields, change);
-    const items = [...before, { plan, quantity: seats }, ...after].map(({ plan, quantity }, at) => ({
-      id: `si_${id}_${at}`,
-      price: { metadata: { plan } },
-      quantity,
-    }));
+    const items = [...before, { plan, quantity: seats }, ...after].map(
+      ({ plan, quantity, taxBehavior = 'unspecified', taxRate }: Item, at) => ({
+        id: `si_${id}_${at}`,
+        price: { metadata: { plan }, tax_behavior: taxBehavior },
+        tax_rates: taxRate === undefined ? [] : [{ id: taxRate }],
+        quantity,
+      }),
+    );
     return stub.event(type, { ...Object.assign(this.#fields, { items }), items: { data: items } });
   }
 
@@ -417,7 +425,58 @@ test.serial("overage is charged to the plan's card, even if an add-on is newer",
   await invoiceOverage(customer.id);
   t.like(stub.invoices.at(-1), {
     customer: customer.id,
-    default_payment_method: 'pm_plan',
+    parameters: { default_payment_method: 'pm_plan' },
     lines: { data: [{ amount: 200 }] },
   });
+});
+
+test.serial("an overage invoice has its subscription's taxes, collection method and due days", async (t) => {
+  const [invoiced, automatic] = [new Customer('cus_invoiced'), new Customer('cus_automatic')];
+  const subscribe = (customer: Customer, item: Item, fields: object) =>
+    onWebhook(
+      ...customer.subscribe(undefined, '05-25T09:00', { ...fields, before: [{ plan: 'pro', ...item }] }),
+    );
+  await subscribe(
+    invoiced,
+    { taxRate: 'txr_item' },
+    {
+      collection_method: 'send_invoice',
+      days_until_due: 45,
+      default_tax_rates: [{ id: 'txr_vat' }],
+      invoice_settings: { account_tax_ids: ['atxi_1'] },
+    },
+  );
+  await subscribe(
+    automatic,
+    { taxBehavior: 'inclusive' },
+    {
+      collection_method: 'charge_automatically',
+      days_until_due: null,
+      automatic_tax: { enabled: true },
+    },
+  );
+  for (const customer of [invoiced, automatic]) await customer.use(30_100);
+  await travelTo('06-25T09:10');
+  for (const { id } of [invoiced, automatic]) await invoiceOverage(id);
+  t.like(stub.invoices.slice(-2), [
+    {
+      parameters: {
+        collection_method: 'send_invoice',
+        days_until_due: '45',
+        'default_tax_rates[0]': 'txr_vat',
+        'account_tax_ids[0]': 'atxi_1',
+        'automatic_tax[enabled]': 'false',
+      },
+      lines: { data: [{ parameters: { 'tax_rates[0]': 'txr_item', tax_behavior: undefined } }] },
+    },
+    {
+      parameters: {
+        collection_method: 'charge_automatically',
+        days_until_due: undefined,
+        default_tax_rates: undefined,
+        'automatic_tax[enabled]': 'true',
+      },
+      lines: { data: [{ parameters: { tax_behavior: 'inclusive', tax_rates: undefined } }] },
+    },
+  ]);
 });
