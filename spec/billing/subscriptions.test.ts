@@ -132,12 +132,12 @@ test.serial('policies check warns of each plan whose allowance is unlimited', as
   t.is(warnings.length, 1);
 });
 
-test.serial("period-end can't end a subscription whose billing unit is a day or less", async (t) => {
+test.serial("period-end can't end a subscription whose billing unit is shorter than a month", async (t) => {
   const ending = { plan: 'pro', until: 'period-end', then: { plan: 'free' } };
-  const asksForTime = /is billed by the (day|hour), .* pass the time/;
+  const asksForTime = /is billed by the (week|day|hour), .* pass the time/;
   const { node, url } = cluster.nodes[0] as NodeProcess;
   const client = new Quorate({ nodes: [url], timeout: 60_000, attemptTimeout: 30_000 });
-  for (const name of ['feature:acme', 'hourly:acme']) {
+  for (const name of ['weekly:acme', 'feature:acme', 'hourly:acme']) {
     const subscription = { plan: 'pro', anchor: '2030-03-10T00:00:00Z' };
     await put(`${name}/plan`, subscription);
     const query = new URLSearchParams({ subscription: JSON.stringify(ending) });
@@ -175,9 +175,6 @@ test.serial("period-end can't end a subscription whose billing unit is a day or 
   const renewal = '2030-04-10T00:00:00Z';
   t.like(await client.setPlan('feature:acme', { ...ending, until: renewal }), {
     assignment: { until: renewal },
-  });
-  t.like(await client.setPlan('weekly:acme', { ...ending, anchor: ANCHOR }), {
-    assignment: { until: '2030-03-22T18:30:00Z' },
   });
 });
 

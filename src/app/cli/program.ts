@@ -333,7 +333,7 @@ function addPlanCommands(program: Command): void {
   set
     .option(
       '--until <time>',
-      "when --then takes over, such as 2027-02-01T00:00:00Z, or 'period-end' if the policy bills by the week, month or year",
+      "when --then takes over, such as 2027-02-01T00:00:00Z, or 'period-end' if the policy bills by the month or year",
     )
     .option('--then <plan>', 'what follows --until: a plan, or JSON such as {"plan": "pro", "blocked": true}')
     .option(...revision)

@@ -138,10 +138,10 @@ function parseUntil({ billingUnit, name }: DefinedPolicy, until: unknown): strin
   );
 }
 
-/** Nobody renews by the day, so such a period ends long before the time that the customer has paid for. */
+/** A customer with a daily or weekly allowance usually pays by the month, so such a period ends long before their paid time does. */
 function parseSubscriptionEnd(policy: DefinedPolicy, until: unknown): string {
   const { billingUnit: unit, name } = policy;
-  if (until !== PERIOD_END || unit === null || CALENDAR_MS[unit] > CALENDAR_MS.day)
+  if (until !== PERIOD_END || unit === null || CALENDAR_MS[unit] >= CALENDAR_MS.month)
     return parseUntil(policy, until);
   throw new InvalidBounds(
     `the policy ${name} is billed by the ${unit}, so period-end would end the subscription within the ${unit}; ` +
