@@ -57,6 +57,8 @@ type Plan struct {
 	Overrides []json.RawMessage
 	// Bounds are the limits in effect, after the subscription and the overrides.
 	Bounds json.RawMessage
+	// Warning is set after a change if the customer has credits that the plan won't spend, because its allowance is unlimited.
+	Warning string
 }
 
 // PlanOptions are the options of a change of plan.

@@ -85,6 +85,16 @@ def invoice(name, plan, start, end, unit, parts, prices):
     return name, plan, start, end, str(sum(parts.values())), str(amount), unit, *(str(parts[part]) for part in PARTS)
 
 
+def check_credits(quorate, usage, prices):
+    """Credits never pay for included usage, so a price for it would charge a customer who has paid in advance."""
+    for (name, plan, *_), parts in usage.items():
+        if parts["included"] * prices[plan]["included"] > 0 and quorate.credits(name).left > 0:
+            sys.exit(
+                f"nothing was billed: {name} has unspent credits, but --price charges for what {plan} includes. "
+                f"Pass {plan}=0,0,PRICE, and sell calls with a plan that has `limit: 0/month, overage: unlimited`"
+            )
+
+
 def bill(database, quorate, prefix, until, prices):
     """Returns the new invoices, and whether every period that ended by `until` is now billed."""
     with database:
@@ -97,6 +107,7 @@ def bill(database, quorate, prefix, until, prices):
         report = quorate.usage_report(prefix=prefix, ended=(since, until))
         usage, is_complete = final_usage(billable_rows(database, prefix, report))
         invoices = [invoice(*period, parts, prices) for period, parts in sorted(usage.items())]
+        check_credits(quorate, usage, prices)
         database.executemany("INSERT INTO invoices VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", invoices)
         through = until if is_complete else max((period[3] for period in usage), default=since)
         database.execute("REPLACE INTO positions VALUES (?, ?)", [prefix, through])

@@ -116,7 +116,13 @@ async function run(t: ExecutionContext, months: number) {
   const bill = async () => {
     const killAfterMs = jobRandom.chance(0.25) ? 50 + jobRandom.below(250) : undefined;
     const [{ url }, until] = [jobRandom.pick(site.nodes), site.now - FINAL_AFTER_MS];
-    const { code, errors } = await runJob({ database, url, plans: Object.keys(LIMITS), until, killAfterMs });
+    const { code, errors } = await runJob({
+      database,
+      url,
+      plans: Object.keys(LIMITS).map((plan) => `${plan}=0,0,0.005`),
+      until,
+      killAfterMs,
+    });
     // The job's primary key would turn a second bill into this error.
     t.notRegex(errors, /UNIQUE|Traceback/);
     const outcome =

@@ -42,8 +42,10 @@ const line = (
 });
 
 async function serveReport(t: ExecutionContext, rows: readonly ReturnType<typeof row>[]) {
-  const report = { isTruncated: false };
+  const report = { isTruncated: false, credits: '0' };
   const server = createServer((request, response) => {
+    if (request.url?.includes('/credits'))
+      return void response.end(JSON.stringify({ left: report.credits, grants: [], next: null }));
     const query = new URL(`http://node${request.url}`).searchParams;
     const [from = '', to = ''] = query.get('ended')?.split('..') ?? [];
     const lines = rows.filter(({ end }) => from < end && end <= to).map((one) => `${JSON.stringify(one)}\n`);
@@ -144,4 +146,13 @@ jobTest('a month without a plan needs a price if nothing else bills it', async (
   t.regex((await run()).errors, /^nothing was billed: api:a needs --price none=PRICE/);
   await run(['none=1']);
   t.deepEqual(amounts(), ['none 7.00']);
+});
+
+jobTest('included usage is not charged to a customer who has unspent credits', async (t) => {
+  const { report, run, amounts } = await serveReport(t, [line('flat', 32, [1_000, 0, 2])]);
+  report.credits = '250000';
+  for (const price of ['flat=1', 'flat=1,0,1'])
+    t.regex((await run([price])).errors, /^nothing was billed: api:a has unspent credits/);
+  t.like(await run(['flat=0,0,1']), { code: 0 });
+  t.deepEqual(amounts(), ['flat 2.00']);
 });

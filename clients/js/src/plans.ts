@@ -37,7 +37,7 @@ export interface Subscription<S extends string = string, R extends string = stri
   /** The time from which weeks, months and years count in UTC, or a day of the month or the week. */
   readonly anchor?: Bounds['anchor'] | string | readonly string[] | null;
   readonly zone?: string | null | undefined;
-  /** When `then` takes over: a time, or `period-end` if the policy's billing unit is a week, a month or a year. */
+  /** When `then` takes over: a time, or `period-end` if the policy's billing unit is a month or a year. */
   readonly until?: Date | string | undefined;
   /** It inherits nothing from the first phase. With `{}`, the policy's default applies. */
   readonly then?: Phase | Readonly<Record<string, never>> | undefined;
@@ -89,6 +89,8 @@ export interface Plan {
   readonly bounds: PlanBounds;
   /** The policy's billing unit; null if it has no history. */
   readonly bill: CalendarUnit | null;
+  /** Set after a change if the customer has credits that the plan won't spend, because its allowance is unlimited. */
+  readonly warning?: string;
 }
 
 const SIZES = ['limit', 'max', 'rate', 'burst', 'overage'];
@@ -127,7 +129,8 @@ function bodyOf({ until, ...rest }: Subscription | Override): string {
 
 export function planOf(reply: Reply): Plan {
   const { json, reason } = reply;
-  const { name, policy, mode, plan, assignment, overrides, bounds, bill } = json;
+  const { name, policy, mode, plan, assignment, overrides, bounds, bill, warning } = json;
   if (typeof policy !== 'string') throw new QuorateError('bad-response', `expected a plan, but ${reason}`);
-  return markIfDuplicate({ name, policy, mode, plan, assignment, overrides, bounds, bill } as Plan, reply);
+  const found = { name, policy, mode, plan, assignment, overrides, bounds, bill };
+  return markIfDuplicate({ ...found, ...(typeof warning === 'string' && { warning }) } as Plan, reply);
 }

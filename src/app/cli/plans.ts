@@ -108,6 +108,7 @@ function tablesOf(plan: Plan): string[][][] {
 
 function printPlan(plan: Plan, print: Print): void {
   print(withTables('', tablesOf(plan)).trimStart(), plan);
+  if (plan.warning !== undefined) console.error(`Warning: ${plan.warning}`);
   // The earlier change may have been undone since, for example by an import.
   if (isDuplicate(plan))
     console.error(

@@ -82,6 +82,12 @@ function sizesIn(json: Json | undefined): Size[] {
   return SIZES.flatMap((field) => valuesOf(fields[field.name]).map((value) => sizeOf(field, value)));
 }
 
+/** A burst that is raised along with a rate is sized for that rate, so it doesn't apply to a bucket that the rate doesn't apply to. */
+function raisesFor({ rate }: Fields, sizes: readonly Size[]): readonly Size[] {
+  const isForOtherRate = sizes.some(({ key }) => key.startsWith('rate/') && key !== `rate/${rate?.length}`);
+  return isForOtherRate ? sizes.filter(({ key }) => key !== 'burst') : sizes;
+}
+
 /**
  * A size in effect is the largest of its own and the raises, and then the smallest of that and the caps. Any block blocks. No override
  * adds a limit, or changes the allowance. `ignored` has the sizes of each override that have no effect. Throws an InvalidBounds.
@@ -93,9 +99,10 @@ export function overridden(
 ): { readonly fields: Fields; readonly ignored: readonly (readonly string[])[] } {
   if (overrides.length === 0) return { fields: own, ignored: [] };
   const all = overrides.map(({ raise, cap }) => ({ raises: sizesIn(raise), caps: sizesIn(cap) }));
+  const applicable = all.flatMap(({ raises }) => raisesFor(own, raises));
   const effective = new Set<Size>();
   const inEffect = (key: string, size: bigint) => {
-    const raises = all.flatMap((one) => one.raises).filter((one) => one.key === key && one.amount > size);
+    const raises = applicable.filter((one) => one.key === key && one.amount > size);
     const raised = raises.toSorted(byAmount).at(-1)?.amount ?? size;
     const caps = all.flatMap((one) => one.caps).filter((one) => one.key === key && one.amount < raised);
     for (const one of [...raises, ...caps]) effective.add(one);

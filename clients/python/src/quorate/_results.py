@@ -148,16 +148,18 @@ class Plan:
         assignment: The stored subscription, or None.
         overrides: The live overrides.
         bounds: The limits in effect, after the subscription and the overrides.
+        warning: Set after a change if the customer has credits that the plan won't spend.
     """
 
     plan: str | None
     assignment: Json | None
     overrides: tuple[Json, ...]
     bounds: Json | None
+    warning: str | None = None
 
 
 def plan_of(json: Json) -> Plan:
-    return Plan(json["plan"], json["assignment"], tuple(json["overrides"]), json["bounds"])
+    return Plan(json["plan"], json["assignment"], tuple(json["overrides"]), json["bounds"], json.get("warning"))
 
 
 @dataclass(frozen=True)

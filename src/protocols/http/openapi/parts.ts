@@ -587,7 +587,13 @@ export const SCHEMAS = {
       },
       bill: BILL,
     },
-    { replayed: REPLAYED },
+    {
+      replayed: REPLAYED,
+      warning: {
+        ...TEXT,
+        description: "Only for a change: why the plan won't spend the customer's credits.",
+      },
+    },
   ),
   Problem: {
     ...object(PROBLEM, {

@@ -31,7 +31,7 @@ import { grantWarning } from './credits.ts';
 import { DASHBOARD_TOP, onlyJson, queryPeers, textParameter } from './dashboard.ts';
 import { AFTER, nameParameter, scanning } from './lists.ts';
 import { bodyInteger, NOTE } from './parameters.ts';
-import { withBody } from './plans.ts';
+import { waitingCreditsWarning, withBody } from './plans.ts';
 import type { RoundRobin } from './round-robin.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
 
@@ -421,7 +421,11 @@ async function preview(call: Call): Promise<HttpResponse> {
   return onlyJson({
     before: customerOf(app, name, copy),
     after: customerOf(app, name, changed),
-    warning: isGrant ? grantWarning(app.service, name, own.state.assignment) : null,
+    warning: isGrant
+      ? grantWarning(app.service, name, own.state.assignment)
+      : own.state.assignment === copy.own.state.assignment
+        ? null
+        : waitingCreditsWarning(requirePolicy(call, false), own.state.assignment, own.state, own.time),
   } satisfies Preview);
 }
 

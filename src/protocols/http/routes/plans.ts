@@ -2,20 +2,23 @@
 
 import { MAX_INCREMENT_BODY } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
+import { creditsLeft } from '../../../counter/accounts/credits.ts';
 import type { Assignment } from '../../../counter/limits/policy.ts';
 import type { Assign } from '../../../counter/ops/assign.ts';
 import {
   decodeAssignment,
+  endOf,
   type Json,
   NOT_ASSIGNED,
   overridesAt,
   planIn,
   subscriptionIn,
 } from '../../../counter/policy/assignment.ts';
-import { boundsJson } from '../../../counter/policy/bounds.ts';
+import { boundsJson, unlimitedAllowanceWarning } from '../../../counter/policy/bounds.ts';
 import { overriding, replacing, subscribing } from '../../../counter/policy/change.ts';
 import type { DefinedPolicy } from '../../../counter/policy/policies.ts';
 import { InvalidBounds } from '../../../counter/policy/syntax.ts';
+import type { Value } from '../../../counter/value.ts';
 import type { SuccessfulReply } from '../../../service/api/execute.ts';
 import { promisedOutcome } from '../../../service/api/outcome.ts';
 import { accountRead } from '../../../service/api/policies.ts';
@@ -118,6 +121,25 @@ export function planJson(name: string, policy: DefinedPolicy, assignment: Assign
   };
 }
 
+/** Null unless the customer has credits that the plan of `assignment`, or the one that follows it, won't spend. */
+export function waitingCreditsWarning(
+  policy: DefinedPolicy,
+  assignment: Assignment,
+  { account }: Value,
+  now: number,
+): string | null {
+  const assigned = decodeAssignment(assignment);
+  for (const time of [now, Math.max(now, endOf(assigned?.subscription ?? {}))]) {
+    const credits = creditsLeft(account, time);
+    if (credits === 0n) return null;
+    const { name, bounds } = policy.effectOf(assigned, time);
+    const subject = `This customer's ${credits} credits will wait, and can expire meanwhile. The plan ${name}`;
+    const warning = unlimitedAllowanceWarning(subject, bounds);
+    if (warning !== null) return warning;
+  }
+  return null;
+}
+
 /** An item of `GET /plans`. It doesn't resolve the bounds, which would flush the cache of plans. */
 export function planEntryOf(service: NodeService, name: string, assignment: Assignment) {
   const [policy, { now }] = [assignablePolicy(service, name), service];
@@ -171,7 +193,7 @@ function assign(call: Call, change: (policy: DefinedPolicy) => Assign, done: Res
   }
   client.limit(app)(operationRequest(name, operation, key), (result) => {
     const response = writeResponse(name, service, operation, result, (_name, _node, _operation, reply) =>
-      changeResponse(name, service, policy, reply),
+      changeResponse(call, policy, reply),
     );
     done(withOutcome(response, promisedOutcome(result, key !== null)));
   });
@@ -179,16 +201,20 @@ function assign(call: Call, change: (policy: DefinedPolicy) => Assign, done: Res
 
 /** The result says what happened. The verdict is that of this attempt, so for a replay it may be another. */
 function changeResponse(
-  name: string,
-  { self, now }: NodeService,
+  { app, name }: Call,
   policy: DefinedPolicy,
   { result, verdict, isReplay }: SuccessfulReply,
 ): HttpResponse {
+  const { self, now } = app.service;
   if (verdict === undefined) throw new TypeError('the reply to a change of assignment must have a verdict');
   if (result.type === 'counted') {
     // Keys don't store assignments, so a replay shows the current one.
     const assignment = verdict.type === 'changed' && !isReplay ? verdict.assignment : verdict.before;
-    return jsonResponse(planJson(name, policy, assignment, now), byNode(self));
+    const warning = waitingCreditsWarning(policy, assignment, result.value, now);
+    // Most changes come from webhooks, whose responses nobody reads.
+    if (warning !== null) app.log('warn', 'credits cannot be spent', { counter: name, advice: warning });
+    const json = { ...planJson(name, policy, assignment, now), ...(warning !== null && { warning }) };
+    return jsonResponse(json, byNode(self));
   }
   if (result.type === 'not met') {
     const { reason = 'the first attempt with this key was invalid', code = 'bad-request' } =
