@@ -157,7 +157,7 @@ pythonTest('the metering job stops if no node responds (needs httpx)', async (t)
 
 pythonTest('the metering job stops if QUORATE_NODES is invalid (needs httpx)', async (t) => {
   const command = 'python3 examples/python/meter.py examples/python/events.jsonl';
-  const { output, code } = await shell(t, command, '127.0.0.1:7777');
+  const { output, code } = await shell(t, command, 'ftp://127.0.0.1:7777');
   t.regex(output, /^stopped: a node must be a URL/);
   // An uncaught exception exits with 1, which would mean that all valid events are counted.
   t.is(code, 2);

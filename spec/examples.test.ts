@@ -118,7 +118,7 @@ shellTest('the app in the README enforces a plan, spends credits and is upgraded
   await eventually('the app is listening', async () => (await call('probe')) || null);
 
   const { script, session } = sessionOf(readme);
-  const { output } = await startShell(t, `export QUORATE_NODE=127.0.0.1:${port}\n${script}`);
+  const { output } = await startShell(t, `export QUORATE_NODES=127.0.0.1:${port}\n${script}`);
   t.is(await output, session);
 
   // "Change plan" in the dashboard, which spec/dashboard/support.test.ts clicks in a browser.
@@ -150,7 +150,7 @@ stackTest(
     const { script, session } = sessionOf(withPorts(read('docs/billing.md'), ports));
     const nodes = ports.slice(0, 3).map((port) => `http://127.0.0.1:${port}`);
     // The output goes to a file, because a process that a failed script leaves behind would keep a pipe open.
-    const setup = `exec > output; export TMPDIR="$PWD" QUORATE_NODE=127.0.0.1:${ports[0]} QUORATE_NODES=${nodes}; ${PYTHON_SETUP}`;
+    const setup = `exec > output; export TMPDIR="$PWD" QUORATE_NODES=${nodes}; ${PYTHON_SETUP}`;
     const exitCode = await (await startShell(t, `${setup}\n${script}\nwait`, clone)).exitCode;
     const expected = session.split('\n');
     const printed = readFileSync(join(clone, 'output'), 'utf8')

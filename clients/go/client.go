@@ -64,10 +64,16 @@ type Config struct {
 func ConfigFromEnv() (Config, error) {
 	nodes := os.Getenv("QUORATE_NODES")
 	if nodes == "" {
+		// Otherwise the client would quietly use a cluster on this machine.
+		if os.Getenv("QUORATE_NODE") != "" {
+			return Config{}, errors.New("quorate: QUORATE_NODE is not a setting. Rename it to QUORATE_NODES")
+		}
 		nodes = localNodes
 	}
-	config := Config{Nodes: strings.Split(nodes, ","), Token: os.Getenv("QUORATE_TOKEN")}
+	config := Config{Token: os.Getenv("QUORATE_TOKEN")}
+	scheme := "http"
 	if file := os.Getenv("QUORATE_TLS_CA"); file != "" {
+		scheme = "https"
 		pem, err := os.ReadFile(file)
 		if err != nil {
 			return Config{}, fmt.Errorf("quorate: reading QUORATE_TLS_CA: %w", err)
@@ -77,7 +83,26 @@ func ConfigFromEnv() (Config, error) {
 			return Config{}, fmt.Errorf("quorate: %s has no certificate", file)
 		}
 	}
+	for _, node := range strings.Split(nodes, ",") {
+		config.Nodes = append(config.Nodes, urlOf(strings.TrimSpace(node), scheme))
+	}
 	return config, nil
+}
+
+var endsInPort = regexp.MustCompile(`:\d+$`)
+
+// urlOf takes a URL, or a host with an optional port, as the quorate command does.
+func urlOf(node, scheme string) string {
+	if node == "" || strings.Contains(node, "/") {
+		return node
+	}
+	if strings.Count(node, ":") > 1 && !strings.HasPrefix(node, "[") {
+		node = "[" + node + "]"
+	}
+	if !endsInPort.MatchString(node) {
+		node += ":7777"
+	}
+	return scheme + "://" + node
 }
 
 // Client is safe for concurrent use. Create one per process, and close it at shutdown.

@@ -3,8 +3,8 @@ import { Quorate } from '../../clients/js/src/quorate.ts';
 
 type Generate = (signal: AbortSignal) => Promise<{ text: string; tokens: number }>;
 
-const urls = process.env.QUORATE_NODES ?? 'http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779';
-const quorate = new Quorate({ nodes: urls.split(','), token: process.env.QUORATE_TOKEN });
+// It reads QUORATE_NODES and QUORATE_TOKEN.
+const quorate = new Quorate();
 /** Millionths of a dollar per token. */
 const PRICES = { small: 2, large: 50 };
 

@@ -4,11 +4,7 @@ import express from 'express';
 // In your own project, import from 'quorate-client'.
 import { Quorate } from '../../clients/js/src/quorate.ts';
 
-const {
-  QUORATE_NODES = 'http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779',
-  QUORATE_TOKEN,
-  PORT = '3000',
-} = process.env;
+const { PORT = '3000' } = process.env;
 
 /** Stands in for your authentication: the customer that each API key belongs to. */
 const CUSTOMERS = new Map([
@@ -16,7 +12,8 @@ const CUSTOMERS = new Map([
   ['key-2', 'wayne'],
 ]);
 
-const quorate = new Quorate({ nodes: QUORATE_NODES.split(','), token: QUORATE_TOKEN });
+// It reads QUORATE_NODES and QUORATE_TOKEN.
+const quorate = new Quorate();
 const app = express();
 
 app.use((request, response, next) => {

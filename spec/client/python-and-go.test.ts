@@ -142,7 +142,8 @@ print(client.value("python"))`,
 import ("context"; "errors"; "fmt"; "log"; "time"; "quorate.example/quorate")
 func main() {
 	ctx := context.Background()
-	config, _ := quorate.ConfigFromEnv()
+	config, invalid := quorate.ConfigFromEnv()
+	if invalid != nil { panic(invalid) }
 	if config.AttemptTimeout = time.Minute; config.TLS == nil { config.Timeout = 2 * time.Second }
 	client, _ := quorate.New(config)
 	if _, err := client.Add(ctx, "go", 1, nil); err != nil { log.Fatalln(errors.Is(err, quorate.ErrNotCounted), err) }
@@ -178,5 +179,8 @@ needs(PYTHON !== null && hasGo)('both clients verify certificates, and send thei
     t.regex(await outputWith({ QUORATE_TOKEN: token }), untrusted);
     t.regex(await outputWith({ QUORATE_TLS_CA: ca }), /token-needed/);
     t.is(await outputWith({ QUORATE_TLS_CA: ca, QUORATE_TOKEN: token }), '8\n');
+    // As for the command, the CA makes an address without a scheme use TLS.
+    t.regex(await outputWith({ QUORATE_TLS_CA: ca, QUORATE_NODES: secured.nodes[0]?.node }), /token-needed/);
+    t.regex(await outputWith({ QUORATE_NODES: '', QUORATE_NODE: 'db1' }), /Rename it to QUORATE_NODES/);
   }
 });

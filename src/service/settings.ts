@@ -52,7 +52,7 @@ export interface Settings {
   readonly secret?: string;
   readonly unsecured: 'accept' | 'reject';
   readonly logLevel: LogLevel;
-  /** The file that the trace is appended to. */
+  /** The file that the trace is appended to. If it is missing or empty, nothing is traced. */
   readonly trace?: string;
   /** One in this many counters is traced. */
   readonly traceSample: number;
@@ -128,7 +128,7 @@ export const settingOptions = (data?: string): readonly Option[] => [
   ...securityOptions(),
   setting('--log-level <level>', 'minimum level to log to stderr').choices(LOG_LEVELS).default('info'),
   setting('--trace <file>', 'append every protocol event to this file, for the trace checker').argParser(
-    parsePath('file'),
+    parseOutput('file'),
   ),
   setting('--trace-sample <count>', 'trace only one in this many counters')
     .default(1)
@@ -194,7 +194,7 @@ const backupOptions = (): Option[] => [
   setting(
     '--backup <location>',
     'back up continuously to s3://BUCKET/PREFIX or to a directory (default: disabled)',
-  ).argParser((text) => (bucketIn(text) === null && text !== '' ? parsePath('directory')(text) : text)),
+  ).argParser((text) => (bucketIn(text) === null ? parseOutput('directory')(text) : text)),
   setting('--backup-interval <duration>', 'time between two backups, and so about what a restore can lose')
     .default(60_000, '1m')
     .argParser(durationWithin('100ms', '5m', '10s or 1m')),
@@ -311,6 +311,16 @@ export function parsePath(what: string) {
   return (text: string): string => {
     if (text !== '' && !text.includes('\0')) return text;
     throw new InvalidArgumentError(`Expected the path of a ${what}.`);
+  };
+}
+
+/** Like `parsePath`, for something optional that is created. A word such as "off" turns it off, and gives an empty path. */
+export function parseOutput(what: string) {
+  return (text: string): string => {
+    const isOn = switchIn(text);
+    if (isOn)
+      throw new InvalidArgumentError(`Expected a location. For a ${what} of that name, write ./${text}`);
+    return isOn === false ? '' : parsePath(what)(text);
   };
 }
 

@@ -38,6 +38,7 @@ import {
   type RevokeOptions,
 } from './credits.ts';
 import type { Duration } from './durations.ts';
+import { connectionFromEnvironment } from './environment.ts';
 import { QuorateError } from './errors.ts';
 import { Gateway } from './gateway.ts';
 import {
@@ -149,9 +150,9 @@ export interface Added extends Allowance, Notices, Replayable {
 }
 
 export interface QuorateOptions {
-  /** The URLs of the nodes, such as `http://10.0.0.1:7777`. */
-  readonly nodes: readonly string[];
-  /** A token from `quorate tokens add`, if the cluster requires one. */
+  /** The URLs of the nodes, such as `http://10.0.0.1:7777`. Defaults to QUORATE_NODES, or else the cluster of `quorate cluster`. */
+  readonly nodes?: readonly string[];
+  /** A token from `quorate tokens add`, if the cluster requires one. Without `nodes`, it defaults to QUORATE_TOKEN. */
   readonly token?: string | undefined;
   /** The time limit for a call in milliseconds, including retries. Defaults to 5,000. */
   readonly timeout?: number | undefined;
@@ -180,7 +181,7 @@ export class Quorate {
   readonly #holds: Holds;
   readonly #jobs: JobContext;
 
-  constructor(options: QuorateOptions) {
+  constructor(options: QuorateOptions = {}) {
     checkOptions(options, [
       'nodes',
       'token',
@@ -190,9 +191,11 @@ export class Quorate {
       'onNotice',
       'onCommitFailed',
     ]);
+    // The token in the environment is meant for the nodes there, so no others get it.
+    const defaults = 'nodes' in options ? {} : connectionFromEnvironment();
     const {
-      nodes,
-      token,
+      nodes = defaults.nodes,
+      token = defaults.token,
       timeout = TIMEOUT_MS,
       attemptTimeout,
       fetch: given,

@@ -83,7 +83,7 @@ test.serial(
     t.regex((await run('ls', 'odd'))[0], / {2}odd\\u001b\[31m\\nname\\u009b\\u202e$/);
     const script = (command: string) =>
       spawnSync('bash', ['--norc', '-c', command, process.execPath, LAUNCHER], {
-        env: { ...process.env, QUORATE_NODE: node },
+        env: { ...process.env, QUORATE_NODES: node },
       });
     const full = script('"$0" "$1" get odd > /dev/full');
     t.is(full.status, 3);
@@ -148,7 +148,7 @@ test.serial('bash completes commands, options and counter names', async (t) => {
   const complete = (...words: readonly string[]) => {
     // The interactive timeout is too short for a busy test machine.
     const script = `${output.replace('500ms', '1m')}\nCOMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _quorate; printf '%s\\n' "\${COMPREPLY[@]}"`;
-    const env = { ...process.env, PATH: `${bin}:${process.env.PATH}`, QUORATE_NODE: node };
+    const env = { ...process.env, PATH: `${bin}:${process.env.PATH}`, QUORATE_NODES: node };
     return execFileSync('bash', ['--norc', '-c', script, '-', 'quorate', ...words], { env })
       .toString()
       .trim()
@@ -169,10 +169,10 @@ test.serial('bash completes commands, options and counter names', async (t) => {
 });
 
 test.serial('quorate without a command suggests next steps', async (t) => {
-  const there = execFileSync(process.execPath, [LAUNCHER], { env: { ...process.env, QUORATE_NODE: node } });
+  const there = execFileSync(process.execPath, [LAUNCHER], { env: { ...process.env, QUORATE_NODES: node } });
   t.regex(there.toString(), /A node is running at .*\n\n.*quorate plan ls/);
   const [port = 0] = await freePorts(1);
-  const nobody = { ...process.env, QUORATE_NODE: `127.0.0.1:${port}` };
+  const nobody = { ...process.env, QUORATE_NODES: `127.0.0.1:${port}` };
   t.regex(
     execFileSync(process.execPath, [LAUNCHER], { env: nobody }).toString(),
     /No node .*\n\n.*quorate cluster/,

@@ -108,8 +108,8 @@ test.serial('commands skip a dead and an unconfigured node', async (t) => {
   await succeeds(t, nodes, 'top', /on 3 of 3 nodes/);
   await succeeds(t, nodes, 'export --local', /apples/);
   await succeeds(t, nodes, `members add ${a.node}`, new RegExp(c.node));
-  process.env.QUORATE_NODE = nodes.join();
-  t.teardown(() => void delete process.env.QUORATE_NODE);
+  process.env.QUORATE_NODES = nodes.join();
+  t.teardown(() => void delete process.env.QUORATE_NODES);
   const { output, errors } = await quorate('status', '--json');
   t.is(JSON.parse(output).own.node, b.node);
   t.regex(errors, /ECONNREFUSED.*\n.*not configured/);

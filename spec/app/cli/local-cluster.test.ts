@@ -264,3 +264,12 @@ test.serial('quorate cluster restarts a node that finds damage, which then repai
   child.kill('SIGINT');
   await once(child, 'exit');
 });
+
+test.serial('the cluster says which variables it ignores, and applies the others', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const variables = { QUORATE_BACKUP: directory, QUORATE_GRPC: '0.0.0.0:8081', QUORATE_LOG_LEVEL: 'info' };
+  const { output } = await startCluster(t, ['--nodes', '1'], variables);
+  t.regex(output, /ignores QUORATE_BACKUP, because/);
+  t.regex(output, /ignores QUORATE_GRPC, because its nodes listen only on loopback/);
+  t.regex(output, /backups disabled/);
+});

@@ -78,13 +78,23 @@ const rejected: readonly [
   [['start', '1', '--data', ''], {}, /Expected the path of a directory/],
   [['start', '1', '--log-level', 'all'], {}, /Allowed choices are error, warn, info, debug/],
   [['start', '1', '--fast'], {}, /unknown option '--fast'/],
+  [
+    ['start', '1'],
+    { QUORATE_POLICY: 'a.yaml' },
+    /QUORATE_POLICY is not a setting\. Rename it to QUORATE_POLICIES,/,
+  ],
+  [['get', 'a', '--json'], { QUORATE_NODE: 'db' }, /"outcome":"not changed".*Rename it to QUORATE_NODES,/],
+  [['start', '1'], { QUORATE_DURABILITY: 'disk\r' }, /QUORATE_DURABILITY ends in a carriage return/],
+  [['start', '1', '--data', 'data\r'], {}, /an argument ends in a carriage return/],
+  [['start', '1'], { QUORATE_BACKUP: 'true' }, /For a directory of that name, write \.\/true/],
+  [['cluster'], { QUORATE_TOKENS: 'tokens.json' }, /neither tokens nor TLS\. Unset QUORATE_TOKENS,/],
   [['cluster', '--nodes', '0'], {}, /Expected a number from 1 to 128/],
   [['stop'], {}, /unknown command 'stop'/],
 ];
 
 for (const [args, environment, message] of rejected) {
   test.serial(
-    `rejects invalid usage: ${JSON.stringify(environment)} quorate ${args.join(' ')}`,
+    `rejects invalid usage: ${JSON.stringify(environment)} quorate ${args.join(' ').replace('\r', '\\r')}`,
     async (t) => {
       const { code, output } = await run(args, environment);
       t.not(code, 0);
@@ -158,4 +168,17 @@ test.serial('the error for a port in use names the port', async (t) => {
   const { code, output } = await run(['start', '2', '--data', data, '--listen', `127.0.0.1:${port}`]);
   t.not(code, 0);
   t.regex(output, new RegExp(`cannot listen on 127\\.0\\.0\\.1, port ${port}`));
+});
+
+test.serial('QUORATE_BACKUP=off turns backups off, and creates no directory', async (t) => {
+  const data = await temporary(t);
+  const [port = 0] = await freePorts(1);
+  const node = new NodeProcess('1', port, data, []);
+  t.teardown(() => node.stop('SIGKILL'));
+  await node.start(`cd '${data}' && export QUORATE_BACKUP=off QUORATE_TRACE=False`);
+  await node.request('POST', '/config', JSON.stringify({ actors: [node.node] }));
+  t.is((await node.request('POST', '/counter/a', '1')).status, 200);
+  await node.stop('SIGTERM');
+  t.regex(node.log, /backups disabled/);
+  t.deepEqual(await readdir(data), ['1']);
 });

@@ -26,6 +26,7 @@ import {
 import { DEMO_POLICIES, Demo } from './demo.ts';
 import { STORE_FAILED } from './exit.ts';
 import { introduction } from './introduction.ts';
+import { ignoredVariables, memberEnvironment } from './local-environment.ts';
 import { prepareTraces, traceFileOf } from './local-traces.ts';
 import { onStop } from './run.ts';
 
@@ -64,8 +65,9 @@ export async function runCluster(options: ClusterOptions): Promise<number> {
   const { data, trace } = options;
   const problem = portsProblem(options);
   if (problem !== null) throw new Error(problem);
+  for (const line of ignoredVariables(process.env, options.demo === true)) console.error(line);
   const ids = Array.from({ length: options.nodes }, (_, index) => idOf(index));
-  if (trace !== undefined) prepareTraces(trace, ids, data);
+  if (trace) prepareTraces(trace, ids, data);
   const members: LocalMember[] = [];
   const peers = createPeerClient();
   const stopping = new AbortController();
@@ -149,14 +151,13 @@ function spawnMember(
   const [command, ...loaded] = nodeCommand();
   const node = [...loaded, ...process.execArgv, script];
   const addresses = ['--listen', address, '--advertise', address, '--redis', `${LOOPBACK}:${redisPort}`];
-  const flags = [...addresses, '--data', data, '--log-level', 'warn'];
+  const flags = [...addresses, '--data', data];
   if (policies !== undefined) flags.push('--policies', policies);
   if (grpcAddress !== null) flags.push('--grpc', grpcAddress);
-  if (trace !== undefined) flags.push('--trace', traceFileOf(trace, id));
+  if (trace) flags.push('--trace', traceFileOf(trace, id));
   // Over the IPC channel, the member detects when this process exits and reports when it is listening.
   const child = spawn(command, [...node, 'start', id, ...flags], {
-    // A cluster for trying things out must not add its backups to those of a real one.
-    env: { ...MALLOC_SETTINGS, ...process.env, QUORATE_BACKUP: '' },
+    env: { ...MALLOC_SETTINGS, ...memberEnvironment(process.env) },
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
   const member: LocalMember = {

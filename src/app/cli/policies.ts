@@ -18,7 +18,7 @@ export async function checkPolicies(
   const { policies } = await loadPolicies(file);
   const { all, planCount: plans, digest } = policies;
   const matches = names.map((name) => matchOf(policies, name));
-  // QUORATE_NODE must not make an offline check depend on a cluster.
+  // QUORATE_NODES must not make an offline check depend on a cluster.
   const impact = command.getOptionValueSource('node') === 'cli' ? await impactOf(policies, node) : null;
   if (impact !== null && impact.broken.length > 0) process.exitCode = 1;
   const warnings = [...all.flatMap(planWarnings), ...(impact?.warnings ?? [])];

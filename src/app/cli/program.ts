@@ -12,6 +12,7 @@ import {
   parseAddress,
   parseCount,
   parseDuration,
+  parseOutput,
   parsePath,
   policiesOption,
   settingOptions,
@@ -52,7 +53,7 @@ const withNodeOptions = (command: Command, defaultNodes = '127.0.0.1:7777') =>
   command
     .addOption(
       new Option('--node <nodes>', 'address or URL of a node, or a comma-separated list for failover')
-        .env('QUORATE_NODE')
+        .env('QUORATE_NODES')
         .default(DEFAULT_TARGETS, defaultNodes)
         .argParser(parseNodeOption),
     )
@@ -128,7 +129,7 @@ function addClusterCommand(program: Command): void {
       )
         .env('QUORATE_TRACE')
         .preset('quorate-traces')
-        .argParser(parsePath('directory')),
+        .argParser(parseOutput('directory')),
     )
     .addOption(
       new Option(

@@ -499,7 +499,7 @@ function hostOf({ host }: ListenAddress): string | undefined {
 }
 
 function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: number, log: Log) {
-  if (file === undefined) return null;
+  if (!file) return null;
   const failed = (error: unknown) =>
     log('error', 'trace failed', { file, reason: explain(error), advice: TRACE_ADVICE });
   return new TraceFile({ file, incarnation, sample, failed });

@@ -17,7 +17,7 @@ const port = integer(0, 65_535)
 const path = (kind: string) =>
   z
     .string(`must be the path of a ${kind}`)
-    .refine((text) => text !== '' && !text.includes('\0'), `must be the path of a ${kind}`)
+    .refine((text) => text !== '' && !/[\0\r]/.test(text), `must be the path of a ${kind}`)
     .optional();
 
 const ISO_TIME = z.union([z.iso.datetime({ offset: true }), z.iso.date()]);

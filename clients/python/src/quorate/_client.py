@@ -18,6 +18,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 from . import _loop
 from ._arguments import Bounds, Charge, Duration, seconds_in
 from ._cluster import Cluster, Settings
+from ._environment import nodes_from_environment
 from ._jobs import Job, Jobs, OnCommitFailed, log_failed_commit
 from ._node import check_url
 from ._operations import Operations
@@ -25,7 +26,6 @@ from ._operations import Operations
 P = ParamSpec("P")
 T = TypeVar("T")
 
-LOCAL_NODES = "http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779"
 CLOSE_SECONDS = 30
 CHECK_TTL = 60
 """The TTL of the holds that the endpoint for gateways places."""
@@ -89,7 +89,7 @@ class _Client:
             on_commit_failed: Gets each `FailedCommit` once, and the error. It runs on the client's own thread, so it
                 must be quick, and must not call the client. By default, it logs an error.
         """
-        urls = os.environ.get("QUORATE_NODES", LOCAL_NODES) if nodes is None else nodes
+        urls = nodes_from_environment() if nodes is None else nodes
         urls = [check_url(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
         if not urls:
             raise ValueError("nodes must have at least one URL")

@@ -1,7 +1,7 @@
 /** The command line of the challenge executable. */
 import { Command } from 'commander';
 import { checkFileSystem } from '../../../consensus/store/data-directory.ts';
-import { idArgument, type Settings, settingOptions } from '../../../service/settings.ts';
+import { idArgument, type Settings, settingOptions, switchIn } from '../../../service/settings.ts';
 import { ALL_ADDRESSES } from '../../node/exposure.ts';
 import { runProgram } from '../exit.ts';
 import { runNode } from '../run.ts';
@@ -34,6 +34,10 @@ for (const option of settingOptions()) {
     option.default(ALL_ADDRESSES, '[::]:7777, all addresses');
   }
   if (option.name() === 'minority') option.default('accept');
+  // It starts in any environment, so a value such as QUORATE_TRACE=1 is a path.
+  const { parseArg: parse = String } = option;
+  if (['backup', 'trace'].includes(option.name()))
+    option.argParser((text) => parse(switchIn(text) ? `./${text}` : text, ''));
   if (option.name() !== 'open') program.addOption(option);
 }
 

@@ -1,0 +1,41 @@
+import test from 'ava';
+import { connectionFromEnvironment } from '../../clients/js/src/environment.ts';
+import { Quorate } from '../../clients/js/src/quorate.ts';
+
+function setVariables(variables: Readonly<Record<string, string>>): void {
+  for (const name of ['NODE', 'NODES', 'TOKEN', 'TLS_CA']) delete process.env[`QUORATE_${name}`];
+  Object.assign(process.env, variables);
+}
+
+test.serial('QUORATE_NODES has the same forms as for the command', (t) => {
+  setVariables({ QUORATE_NODES: 'db1, db2:7778,::1,[::1]:80,https://db3\r' });
+  t.deepEqual(connectionFromEnvironment().nodes, [
+    'http://db1:7777',
+    'http://db2:7778',
+    'http://[::1]:7777',
+    'http://[::1]:80',
+    'https://db3',
+  ]);
+  setVariables({ QUORATE_NODES: 'db1', QUORATE_TLS_CA: 'ca.pem' });
+  t.deepEqual(connectionFromEnvironment().nodes, ['https://db1:7777']);
+});
+
+test.serial('only a client without nodes uses the nodes and the token in the environment', async (t) => {
+  setVariables({ QUORATE_NODES: 'db1', QUORATE_TOKEN: 'quorate_a' });
+  const requests: unknown[] = [];
+  const fetcher: typeof fetch = async (url, init) => {
+    requests.push([new URL(String(url)).host, new Headers(init?.headers).get('authorization')]);
+    return new Response('5', { status: 403 });
+  };
+  await t.throwsAsync(new Quorate({ fetch: fetcher }).value('a'));
+  await t.throwsAsync(new Quorate({ fetch: fetcher, nodes: ['http://other'] }).value('a'));
+  t.deepEqual(requests, [
+    ['db1:7777', 'Bearer quorate_a'],
+    ['other', null],
+  ]);
+});
+
+test.serial('QUORATE_NODE is refused with the right name', (t) => {
+  setVariables({ QUORATE_NODE: 'db1' });
+  t.throws(() => new Quorate(), { message: /Rename it to QUORATE_NODES/ });
+});
