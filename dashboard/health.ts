@@ -93,6 +93,19 @@ const listOf = (nodes: readonly { readonly address: string }[]) =>
 /** Whether the node's own reason for staying out is that of `awaitingRepair` in src/consensus/membership/results.ts. */
 const isDamaged = ({ rejection }: NodeView) => rejection?.includes('found damage in its data') === true;
 
+/** Whether the reason is OTHER_PROTOCOL in src/consensus/transport/hello.ts. */
+const runsOtherRelease = ({ rejection }: NodeView) =>
+  rejection?.includes('different peer protocols') === true;
+
+function awaitsUpgrade(others: readonly NodeView[]): Finding {
+  return {
+    severity: 'critical',
+    headline: 'No majority: the cluster is between two major releases',
+    detail: `This node cannot connect to ${listOf(others)}, because the releases speak different peer protocols. The nodes of the other release may still have a majority.`,
+    advice: `Upgrade the remaining nodes, one at a time. ${see('Upgrade to a major release')}`,
+  };
+}
+
 function needsRestore(damaged: readonly NodeView[], members: readonly string[]): Finding {
   return {
     severity: 'critical',
@@ -117,6 +130,7 @@ function outage({ cluster: { own }, nodes }: View): Finding | null {
   const lost = nodes.filter(({ isLinked }) => !isLinked);
   const missing = majorityOf(own.nodes.length) - (own.nodes.length - lost.length);
   if (missing <= 0) return null;
+  if (lost.some(runsOtherRelease)) return awaitsUpgrade(lost.filter(runsOtherRelease));
   const damaged = lost.filter(isDamaged);
   if (own.nodes.length - damaged.length < majorityOf(own.nodes.length))
     return needsRestore(damaged, own.actors);

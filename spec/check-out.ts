@@ -5,7 +5,7 @@ import { join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 
-export const RELEASE_2_0_0 = '7124566bfa7abf71e3aa94bbe45aece3731ec28d';
+export const RELEASE_2_1_0 = '7d81d8b37928f0bc542e642f6bcbfe368bb78eed';
 
 export function hasCommit(commit: string): boolean {
   return spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status === 0;

@@ -138,7 +138,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is still waiting for the pending increments of a removed or replaced node"
-          description: Reads with nodes=all fail, and the cluster version cannot rise. Run `quorate status` for the next step.
+          description: Reads with nodes=all fail. Run `quorate status` for the next step.
       - alert: QuorateScrubOverdue
         expr: quorate_scrub_age_seconds > 24 * 3600
         labels: { severity: warning }

@@ -7,6 +7,7 @@ import { setDefaultCACertificates } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { DamageError } from '../../src/consensus/store/errors.ts';
 import { Manifest } from '../../src/consensus/store/manifest.ts';
+import { QUERY_PATH } from '../../src/consensus/transport/peer-routes.ts';
 import { countersIn, fileWith } from '../app/cli/backups.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { damageCounter } from '../consensus/store/damaging.ts';
@@ -24,14 +25,8 @@ async function statusOf(node: NodeProcess, token?: string) {
   return JSON.parse((await node.request('GET', '/status', undefined, token)).body);
 }
 
-/** Waits until the cluster version allows repairs. */
-async function upgraded(t: ExecutionContext, cluster: ProcessCluster, token?: string): Promise<Three> {
+function nodesOf(t: ExecutionContext, cluster: ProcessCluster): Three {
   t.teardown(() => cluster.dispose());
-  for (const node of cluster.nodes)
-    await eventually(
-      'the version rises',
-      async () => (await statusOf(node, token)).clusterVersion !== '2.0' || null,
-    );
   return cluster.nodes as Three;
 }
 
@@ -45,7 +40,7 @@ async function damage(t: ExecutionContext, cluster: ProcessCluster, node: NodePr
 
 test.serial('a damaged node replaces itself without harming a customer, and says that it did', async (t) => {
   const cluster = await ProcessCluster.start(3, ['--policies', await fileWith(t, POLICIES)]);
-  const [a, b, c] = await upgraded(t, cluster);
+  const [a, b, c] = nodesOf(t, cluster);
   const succeed = async (...command: string[]) => {
     const result = await quorate(...command, '--node', a.node);
     t.is(result.code, 0, result.errors);
@@ -103,13 +98,13 @@ test.serial('a repair needs no token, and a stranger cannot ask for one', async 
   const tls = ['--tls-cert', `${file}.pem`, '--tls-key', `${file}-key.pem`, '--tls-ca', ca];
   const flags = [...tls, '--tokens', tokens, '--policies', await fileWith(t, POLICIES)];
   const cluster = await (await ProcessCluster.spawn(3, flags)).configure(token);
-  const [a, , c] = await upgraded(t, cluster, token);
+  const [a, , c] = nodesOf(t, cluster);
   await c.request('POST', '/counter/apples', '5', token);
   await damage(t, cluster, c, 'apples');
   const { id } = (await statusOf(a, token)).nodes.find(
     ({ address }: { address: string }) => address === c.node,
   );
-  t.is((await a.request('POST', '/peer/query', JSON.stringify({ type: 'repair', id }))).status, 403);
+  t.is((await a.request('POST', QUERY_PATH, JSON.stringify({ type: 'repair', id }))).status, 403);
 
   // Without its counters, the node would accept a file that leaves their usage unbilled.
   c.extraFlags = ['--policies', await fileWith(t, POLICIES.replace('"api:"', '"ipa:"'))];
@@ -129,7 +124,7 @@ test.serial(
   'two damaged nodes serve no empty database, and the commands that they name restore it',
   async (t) => {
     const cluster = await ProcessCluster.start(3);
-    const [a, b, c] = await upgraded(t, cluster);
+    const [a, b, c] = nodesOf(t, cluster);
     await b.request('POST', '/counter/apples', '5');
     for (const node of [a, c]) await node.request('GET', '/export');
     await a.stop('SIGTERM');
@@ -159,7 +154,7 @@ test.serial(
 
 test.serial('a false verdict on all nodes is undone with quorate reinstate', async (t) => {
   const cluster = await ProcessCluster.start(3);
-  const nodes = await upgraded(t, cluster);
+  const nodes = nodesOf(t, cluster);
   const [a] = nodes;
   await a.request('POST', '/counter/apples', '5');
   await Promise.all(nodes.map((node) => node.stop('SIGTERM')));

@@ -104,6 +104,8 @@ export class NodeProcess {
   static defaultFlags: readonly string[] = [];
   /** The entry point of nodes that are given none. */
   static defaultProgram = LAUNCHER;
+  /** The loopback address of all nodes. */
+  static host = '127.0.0.1';
   readonly id: string;
   readonly node: string;
   /** `https:` if the node accepts only TLS. */
@@ -131,15 +133,15 @@ export class NodeProcess {
   ) {
     this.program = program;
     this.id = id;
-    this.node = port === 7777 ? '127.0.0.1' : `127.0.0.1:${port}`;
+    this.node = port === 7777 ? NodeProcess.host : `${NodeProcess.host}:${port}`;
     this.protocol = flags.includes('--tls-cert') ? 'https:' : 'http:';
     this.#port = port;
     this.#data = data;
-    this.#flags = ['--listen', `127.0.0.1:${port}`, ...flags];
+    this.#flags = ['--listen', `${NodeProcess.host}:${port}`, ...flags];
   }
 
   get url(): string {
-    return `${this.protocol}//127.0.0.1:${this.#port}`;
+    return `${this.protocol}//${NodeProcess.host}:${this.#port}`;
   }
 
   /** Requires `grpcFlags`. */

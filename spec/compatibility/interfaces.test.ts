@@ -1,4 +1,4 @@
-/** Compares the interfaces with those of each release of this major version in `releases`. See docs/compatibility.md. */
+/** Compares the interfaces with those of the releases in `releases` that have recorded them. See docs/compatibility.md. */
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
@@ -10,8 +10,17 @@ import { declarationsOf, parseDeclarations, typeBreaks } from './types.ts';
 const ROOT = join(import.meta.dirname, '../..');
 const RELEASES = join(import.meta.dirname, 'releases');
 
-/** The deliberate changes since each release, under the words with which the changelog announces them. */
-const EXCEPTIONS: Record<string, Record<string, string[]>> = {};
+/** The deliberate changes since the latest release, under the words with which the changelog announces them. */
+const EXCEPTIONS: Record<string, string[]> = {
+  'Without tokens, a node listens on loopback': [
+    'quorate start --listen lost: default [::]:7777, all addresses',
+  ],
+  '`--minority reject` is the default': ['quorate start --minority lost: default accept'],
+  'The cluster version is gone': [
+    'GET /status 200.body.application/json.clusterVersion was removed',
+    'quorate_cluster_version_info was removed',
+  ],
+};
 
 const releases = globSync('*/openapi.ndjson', { cwd: RELEASES }).map(dirname);
 
@@ -24,19 +33,16 @@ for (const release of releases) {
       ...nameBreaks(JSON.parse(read('metrics.json')), documentedMetrics(ROOT)),
       ...nameBreaks(JSON.parse(read('command-line.json')), await commandLineOf(ROOT)),
     ];
-    const exceptions = Object.values(EXCEPTIONS[release] ?? {}).flat();
+    const exceptions = Object.values(EXCEPTIONS).flat();
     t.deepEqual(breaks.sort(), exceptions.sort());
   });
 }
 
 test('the changelog announces each exception, and its latest release has fixtures', (t) => {
   const changelog = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8');
-  for (const [release, exceptions] of Object.entries(EXCEPTIONS)) {
-    t.true(releases.includes(release), release);
-    const [since = ''] = changelog.split(`\n## ${release} `);
-    const changes = since.split('\n### ').filter((one) => one.startsWith('Changes to documented behavior'));
-    for (const words of Object.keys(exceptions)) t.true(changes.join().includes(words), words);
-  }
+  const [, latest = ''] = changelog.split('\n## ');
+  const steps = latest.split('\n### ').find((one) => one.startsWith('Upgrade steps')) ?? '';
+  for (const words of Object.keys(EXCEPTIONS)) t.true(steps.includes(words), words);
   const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   t.true(
     releases.includes(version) || !changelog.includes(`\n## ${version} `),

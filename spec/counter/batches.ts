@@ -8,7 +8,6 @@ import type { ApplyContext, StoredEntries } from '../../src/consensus/register/m
 import { registerMachine } from '../../src/consensus/register/machine.ts';
 import { type EntryRow, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
 import type { SumBatch } from '../../src/consensus/register/state.ts';
-import { LATEST_VERSION } from '../../src/consensus/register/version.ts';
 import { decodeVerdicts, type KeyError } from '../../src/counter/entries/keys.ts';
 import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import {
@@ -52,7 +51,6 @@ export class FakeRows implements StoredEntries {
   closed: ClosedTimes = [];
   evictionPoint: VoteId | null = null;
   isFull = false;
-  version = LATEST_VERSION;
   readonly rows = new Map<string, EntryRow>();
 
   get(_counter: string, id: string): EntryRow | null {

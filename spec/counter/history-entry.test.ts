@@ -4,7 +4,6 @@ import test from 'ava';
 import { MalformedError } from '../../src/base/bytes.ts';
 import { MAX_ENTRY_BYTES, MAX_LINES, MAX_PLAN_NAME_BYTES } from '../../src/base/limits.ts';
 import { type Entry, recentEntry } from '../../src/consensus/register/recent-entries.ts';
-import { OLDEST_VERSION, VERSION_2_1 } from '../../src/consensus/register/version.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { EMPTY_LEDGER } from '../../src/counter/accounts/ledger.ts';
 import { boundsAt, UNBOUNDED } from '../../src/counter/limits/bounds.ts';
@@ -29,8 +28,7 @@ class Customer {
   readonly rows = new FakeRows();
   state = zero;
 
-  constructor(value = withClosedDays(10, NOW), version = VERSION_2_1) {
-    this.rows.version = version;
+  constructor(value = withClosedDays(10, NOW)) {
     this.send(NOW, { type: 'restore', value, overwrite: true });
   }
 
@@ -89,10 +87,12 @@ test('a state is read only with its own version of the entry', (t) => {
   t.throws(() => usageOf(state, NOW), { message: /a history entry is loaded before/ });
 });
 
-test('periods stay in the state until the cluster version is 2.1, and move with the next write', (t) => {
-  const customer = new Customer(undefined, OLDEST_VERSION).add(NOW);
-  t.deepEqual([customer.rows.rows.size, customer.periodsWith(null)], [0, 11]);
-  customer.rows.version = VERSION_2_1;
+test('periods that 2.0 has kept in the state move to the entry with the next write', (t) => {
+  const customer = new Customer().add(NOW);
+  const { row } = customer;
+  customer.state = withHistoryLoaded(customer.state, () => row, 0) ?? zero;
+  customer.rows.rows.clear();
+  t.is(customer.periodsWith(null), 11);
   t.true(isReference(customer.add(NOW).state.sealed));
   t.is(customer.periodsWith(customer.row), 11);
 });

@@ -4,7 +4,6 @@ import test from 'ava';
 import { MAX_RETENTION_MS, SEQUENCE_RETENTION_MS } from '../../src/base/limits.ts';
 import { registerMachine } from '../../src/consensus/register/machine.ts';
 import { bytesOf, recentEntry, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
-import { OLDEST_VERSION, releaseOf, VERSION_2_1 } from '../../src/consensus/register/version.ts';
 import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import type { BatchedOperation, KeyedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
@@ -195,23 +194,19 @@ test("a key that isn't recent waits for the commit point to reach the state's fl
   t.deepEqual(typesAt(zero, 't1.a/2', 't1.a/3'), ['counted', 'deferred', 'deferred', 'deferred']);
 });
 
-for (const [version, least, most] of [
-  [OLDEST_VERSION, 190n, 220n],
-  [VERSION_2_1, 760n, 880n],
-] as const)
-  test(`a new key waits for space among the recent entries of ${releaseOf(version)}, but a retry does not`, (t) => {
-    const operations = Array.from({ length: 1_024 }, (_, key) => keyed(add(1n), `${key}`));
-    // Nothing is evicted, because the node has no commit point.
-    const send = (before: CounterState, ...batch: KeyedOperation[]) =>
-      runOn(Object.assign(new FakeRows(), { version }), before, NOW, ...batch);
-    let state = zero;
-    for (let at = 0; at < operations.length; at += 128)
-      ({ state } = send(state, ...operations.slice(at, at + 128)));
-    t.is(state.total, BigInt(stampsOf(state).length));
-    t.true(state.total > least && state.total < most, `${state.total}`);
-    const { results } = send(state, ...operations.slice(0, 1), ...operations.slice(-1));
-    t.deepEqual(typesOf(results), ['counted', 'deferred']);
-  });
+test('a new key waits for space among the recent entries, but a retry does not', (t) => {
+  const operations = Array.from({ length: 1_024 }, (_, key) => keyed(add(1n), `${key}`));
+  // Nothing is evicted, because the node has no commit point.
+  const send = (before: CounterState, ...batch: KeyedOperation[]) =>
+    runOn(new FakeRows(), before, NOW, ...batch);
+  let state = zero;
+  for (let at = 0; at < operations.length; at += 128)
+    ({ state } = send(state, ...operations.slice(at, at + 128)));
+  t.is(state.total, BigInt(stampsOf(state).length));
+  t.true(state.total > 760n && state.total < 880n, `${state.total}`);
+  const { results } = send(state, ...operations.slice(0, 1), ...operations.slice(-1));
+  t.deepEqual(typesOf(results), ['counted', 'deferred']);
+});
 
 test('recent entries that are replaced by longer ones stay within their limit', (t) => {
   const long = { type: 'set', total: 10n ** 999n, expiry: null, only: [] } as const;

@@ -3,7 +3,6 @@
 import { ok } from 'node:assert/strict';
 import test from 'ava';
 import fc from 'fast-check';
-import { VERSION_2_1 } from '../../src/consensus/register/version.ts';
 import { isSupported } from '../../src/counter/net-effect.ts';
 import {
   type AnyOperation,
@@ -45,7 +44,7 @@ for (const [type, generator] of Object.entries<fc.Arbitrary<EntryOperation>>(ent
   test(`${type} does what its kind declares, and scripts reject it`, (t) => {
     const entries = fc.record({ key, content: fc.option(content, { freq: 2 }) });
     const property = fc.property(values, generator, entries, (before, operation, entry) => {
-      const input = { ...entry, now: NOW, keyTime: NOW, tag: 1, version: VERSION_2_1 };
+      const input = { ...entry, now: NOW, keyTime: NOW, tag: 1 };
       const { result, write } = applyEntryOperation(before, operation, input);
       checkCommon(operation, write !== undefined || !isSameValue(before, result.value));
       const createsEntry = entry.content === null && write !== undefined;

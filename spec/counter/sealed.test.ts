@@ -3,7 +3,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { evicted, rowsAbove } from '../../src/consensus/register/recent-entries.ts';
-import { LATEST_VERSION, OLDEST_VERSION } from '../../src/consensus/register/version.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { ANY_REQUEST } from '../../src/counter/entries/digest.ts';
 import { boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
@@ -137,7 +136,6 @@ function compareRuns(t: ExecutionContext, seed: number): [sealed: number, untouc
   const counts: [number, number] = [0, 0];
   let [now, policy] = [500_000 * HOUR, randomPolicy(random)];
   // Every third run begins with its sealed periods inline.
-  const upgradeAt = seed % 3 === 0 ? STEPS / 2 : 0;
   for (let step = 1; step <= STEPS; step += 1) {
     now += random.pick([0, 0, 1_000, HOUR, HOUR, 7 * HOUR, DAY]);
     if (random.chance(0.02)) now += random.pick([-4 * DAY, -DAY, -HOUR, 9 * DAY]);
@@ -152,7 +150,6 @@ function compareRuns(t: ExecutionContext, seed: number): [sealed: number, untouc
     const command = random.chance(0.05)
       ? sumBatch('b', step, 1n)
       : { ...opsBatch('a', step, ...operations), time: now };
-    actual.rows.version = step < upgradeAt ? OLDEST_VERSION : LATEST_VERSION;
     const before = actual.state.sealed;
     const [one, other] = [actual.run(command, now), expected.run(command, now)];
     // Ava's comparison is slow.

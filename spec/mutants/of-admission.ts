@@ -61,13 +61,6 @@ const REPAIR_MUTANTS: readonly AdmissionMutant[] = [
     test: [REPAIR_ON_DISK, 'a store with pending increments'],
   },
   {
-    name: 'repair: 2.0 can open the new store',
-    file: 'consensus/store/manifest.ts',
-    from: '? OLDEST_VERSION : VERSION_2_1',
-    to: '? OLDEST_VERSION : OLDEST_VERSION',
-    test: [REPAIR_ON_DISK, 'a damaged store is set aside'],
-  },
-  {
     name: 'repair: a record that cannot be decoded counts as damage',
     file: 'consensus/store/manifest.ts',
     from: 'isDamage(error) ? undefined : true',

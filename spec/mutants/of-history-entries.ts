@@ -57,14 +57,6 @@ export const HISTORY_ENTRY_MUTANTS = inSimulation('usage', [
 
 export const SCRIPTED_HISTORY_ENTRY_MUTANTS: readonly TestedMutant[] = [
   {
-    name: 'a cluster of 2.0 gets history entries',
-    breaks: 'The history entry, 1',
-    file: 'counter/state/state.ts',
-    from: 'if (stored.version < VERSION_2_1) return false;',
-    to: '',
-    test: [TEST, 'periods stay in the state until'],
-  },
-  {
     name: 'a history entry leaves room unused',
     breaks: 'The history entry, 1',
     file: 'counter/state/sealed.ts',

@@ -37,7 +37,7 @@ export type Moment = `sends ${string}` | 'begins a flush' | 'ends a flush';
 /** The options that all nodes of a run share. */
 export type Settings = Pick<
   CoreOptions,
-  'minority' | 'pageSize' | 'absentVoterTimeout' | 'maxEntries' | 'maxRecentBytes' | 'supportedVersion'
+  'minority' | 'pageSize' | 'absentVoterTimeout' | 'maxEntries' | 'maxRecentBytes'
 >;
 
 /** Starts a core that runs the simulation's state machine. */

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { OLDEST_VERSION } from '../../src/consensus/register/version.ts';
+import { BUDGETS } from '../../src/counter/state/budgets.ts';
 import { isFull, seeds } from '../extent.ts';
 import { ENTRIES, LIFECYCLE, RESIZES, SCRIPTS } from './counter/lifecycle/run.ts';
 
@@ -131,9 +131,11 @@ test.serial('seed 1663: operations count once if their own vote drops their verd
   const plan = RESIZES.draw(1_663);
   // With only bursts, the case depends less on the seed's exact schedule.
   const entries = plan.entries && { ...plan.entries, bursts: 1 };
-  // This workload is too light to fill the larger budget of later versions.
-  const settings = { ...plan.settings, supportedVersion: OLDEST_VERSION };
-  t.truthy(RESIZES.run({ ...plan, entries, settings }).counts['verdicts dropped in their own vote']);
+  // This workload is too light to fill the real budgets.
+  const real = { ...BUDGETS };
+  t.teardown(() => void Object.assign(BUDGETS, real));
+  Object.assign(BUDGETS, { batchVerdicts: 3_000, verdicts: 8_000, recentEntries: 11_600 });
+  t.truthy(RESIZES.run({ ...plan, entries }).counts['verdicts dropped in their own vote']);
 });
 
 test.serial(

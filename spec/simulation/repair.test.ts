@@ -1,6 +1,6 @@
 import test from 'ava';
 import { run } from './counter/run.ts';
-import { drawRepairingPlan, FAULT_PHASE_MS } from './plan.ts';
+import { drawRepairingPlan } from './plan.ts';
 
 const SEEDS = 200;
 /** Seeds are split across tests to show progress. */
@@ -55,22 +55,4 @@ test.serial(
 
 test.serial('the same seed produces the same run', (t) => {
   for (const seed of [4, 5]) t.deepEqual(run(drawRepairingPlan(seed)), run(drawRepairingPlan(seed)));
-});
-
-test('a node is replaced although its peers never heard that it raised the cluster version', (t) => {
-  t.notThrows(() => run(drawRepairingPlan(682)));
-  // The same without luck: only node-3 has links to both peers, and all of its messages are lost.
-  const { counts } = run({
-    seed: 1,
-    nodes: ['node-1', 'node-2', 'node-3'],
-    spares: ['replacement-1', 'replacement-2', 'replacement-3'],
-    counters: ['counter-1'],
-    minority: 'accept',
-    faultRates: { loss: 1, duplication: 0, delay: 2, flush: 1 },
-    steps: [
-      { kind: 'cut', at: 0, for: FAULT_PHASE_MS, ways: [['node-1', 'node-2']] },
-      { kind: 'damage', at: 1_000, node: 'node-3', moment: null, for: 10, provesDrained: true },
-    ],
-  });
-  t.is(counts['predecessor forgotten'], 1);
 });

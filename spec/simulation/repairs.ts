@@ -10,7 +10,6 @@ import {
 } from '../../src/consensus/membership/reconfiguration.ts';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import { isCaughtUp } from '../../src/consensus/paxos/environment.ts';
-import { VERSION_2_1 } from '../../src/consensus/register/version.ts';
 import type { MemoryDisk } from '../consensus/store/memory-store.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import type { Cluster } from './cluster.ts';
@@ -54,8 +53,7 @@ export class Repairs {
     const { agenda, history, journal, nodes, spares } = this.#world;
     const host = this.#cluster.host(node);
     const { disk: kept } = host;
-    // A store that 2.0 could still open is never set aside.
-    if (host.isWiped || kept.shared.acks.version < VERSION_2_1) return;
+    if (host.isWiped) return;
     history.count('damaged');
     if (this.#repairs.some(({ isReplaced }) => !isReplaced)) history.count('damaged before a replacement');
     else if (!this.#cluster.members.every((one) => this.#hasCopied(one)))

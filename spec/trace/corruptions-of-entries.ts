@@ -1,5 +1,4 @@
 /** Corruptions of the scripted trace with keys and holds (scripted.ts), for the rules of entries. */
-import { LATEST_VERSION } from '../../src/consensus/register/version.ts';
 import {
   about,
   any,
@@ -141,7 +140,6 @@ const ofLookups: readonly Case[] = [
       acks: [],
       horizon: 0,
       closed: [],
-      clusterVersion: LATEST_VERSION,
       floor: idIn(vote),
     })),
     /a row is looked up only at or above the entry floor/,

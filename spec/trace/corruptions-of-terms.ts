@@ -1,6 +1,5 @@
 /** Corruptions of the scripted trace (scripted.ts), for the rules of terms, commit points, purging and ack numbers. */
 
-import { LATEST_VERSION } from '../../src/consensus/register/version.ts';
 import { zero } from '../../src/counter/state/state.ts';
 import { digest } from '../../src/service/trace/events.ts';
 import {
@@ -385,7 +384,6 @@ const ofAcks: readonly Case[] = [
       acks: [`${node} 1.99`],
       horizon: 0,
       closed: [],
-      clusterVersion: LATEST_VERSION,
       floor: null,
     })),
     /an ack number never passes a pending batch/,
@@ -401,7 +399,6 @@ const ofAcks: readonly Case[] = [
         acks: [`${node} 1.99`],
         horizon: 0,
         closed: [],
-        clusterVersion: LATEST_VERSION,
         floor: null,
       }),
     ),

@@ -62,7 +62,7 @@ const promise: Form = (value, nodes) => ballot(value, nodes) || start(value, nod
 const register = { promise: orNull(promise), vote: orNull(vote), chosen: orNull(vote) };
 const shared = { standing: orNull(termBallot), commitPoint: orNull(id), purgePoint: orNull(id) };
 const closed = list(like(/^(0|[1-9]\d*) (0|[1-9]\d*)$/));
-const acks = { acks: list(ack), horizon: natural, closed, clusterVersion: natural, floor: orNull(id) };
+const acks = { acks: list(ack), horizon: natural, closed, floor: orNull(id) };
 const entries = {
   floor: orNull(id),
   stamps: list(id),

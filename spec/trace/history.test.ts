@@ -1,6 +1,5 @@
 import test from 'ava';
 import { type Entry, NO_ENTRIES, withEntry } from '../../src/consensus/register/recent-entries.ts';
-import { OLDEST_VERSION } from '../../src/consensus/register/version.ts';
 import { HISTORY_ID } from '../../src/counter/state/history-entry.ts';
 import type { CounterState } from '../../src/counter/state/state.ts';
 import { zero } from '../../src/counter/state/state.ts';
@@ -36,8 +35,7 @@ const expiringAt = (expiresAt: number) => ({
   entries: withEntry(NO_ENTRIES, { ...entry, expiresAt }, false),
 });
 
-const transitions: readonly (readonly [string, CounterState, CounterState, RegExp, version?: number])[] = [
-  ['writes a history entry in a cluster of 2.0', zero, first, /needs cluster version/, OLDEST_VERSION],
+const transitions: readonly (readonly [string, CounterState, CounterState, RegExp])[] = [
   ['lowers the version', second, first, /version of a history entry rises/],
   [
     'keeps the reference to an entry that it replaces',
@@ -49,9 +47,9 @@ const transitions: readonly (readonly [string, CounterState, CounterState, RegEx
   ['lets the entry expire before its counter', zero, expiringAt(30_000 * DAY), /as long as its counter/],
 ];
 
-for (const [title, before, after, guard, version] of transitions) {
+for (const [title, before, after, guard] of transitions) {
   test(`rejected: the state machine ${title}`, (t) => {
-    const stored = Object.assign(new FakeRows(), version && { version });
+    const stored = new FakeRows();
     t.regex(
       t.throws(() => checkHistoryEntry(before, after, [], { stored }), { instanceOf: RuleViolation }).guard,
       guard,

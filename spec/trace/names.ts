@@ -39,13 +39,13 @@ export function nameOf(one: Ballot | VoteId | null): string {
   return 'slot' in one ? idText(one) : ballotText(one);
 }
 
-export function acksOf({ acks, horizon, floor, closed: times, clusterVersion }: AcksText): Acks {
+export function acksOf({ acks, horizon, floor, closed: times }: AcksText): Acks {
   const origins = acks.map(sentOf).map(({ origin, number }) => ({ origin, number }));
   const closed = times.map((text) => {
     const [era = 0, time = 0] = text.split(' ').map(Number);
     return { era, time };
   });
-  return { origins, horizon, floor: votedOrNone(floor), closed, version: clusterVersion };
+  return { origins, horizon, floor: votedOrNone(floor), closed };
 }
 
 export function ballotOrNone(text: string | null): Ballot | null {

@@ -15,7 +15,6 @@ import { Resubmission } from './engine/resubmission.ts';
 import { Values } from './engine/values.ts';
 import { type LocalNode, Members } from './membership/members.ts';
 import { Peers } from './membership/peers.ts';
-import { Upgrade } from './membership/upgrade.ts';
 import { isTermBallot, type NodeId } from './paxos/ballot.ts';
 import { hasResponsiveMajority, majority } from './paxos/environment.ts';
 import type { ReadRequest } from './paxos/reader.ts';
@@ -24,7 +23,6 @@ import type { ClosedTimes } from './register/closed-time.ts';
 import type { BatchReply, MachineEvent, StateMachine } from './register/machine.ts';
 import type { EntryRow } from './register/recent-entries.ts';
 import type { Types } from './register/state.ts';
-import { type ClusterVersion, LATEST_VERSION } from './register/version.ts';
 import { withReadErrors } from './store/store.ts';
 import { CatchUp } from './sync/catch-up.ts';
 import { Closing } from './sync/closing.ts';
@@ -66,8 +64,6 @@ export interface CoreOptions<T extends Types = Types>
   readonly isDiskFull?: (() => boolean) | undefined;
   /** Tests lower this to make operations wait for evictions. The state machine has the default. */
   readonly maxRecentBytes?: number;
-  /** Tests raise this to stand in for the next release. */
-  readonly supportedVersion?: ClusterVersion;
   readonly inputsPerTurn?: number;
   readonly pageSize?: number;
   readonly tracing?: CoreTracer | undefined;
@@ -117,7 +113,6 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
   readonly #prefetcher: Prefetcher;
   readonly #members: Members;
   readonly #peers: Peers;
-  readonly #upgrade: Upgrade;
   readonly #election: Election;
   readonly #follower: Follower;
   readonly #catchUp: CatchUp;
@@ -133,7 +128,7 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
 
   constructor(options: CoreOptions<T>) {
     this.#requests = new Requests(options.maxRequests);
-    const { membership, supportedVersion = LATEST_VERSION } = options;
+    const { membership } = options;
     const store = withReadErrors(options.store);
     this.options = options;
     this.environment = new NodeEnvironment({
@@ -176,12 +171,7 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
       left: () => options.left?.(),
     });
     this.#peers = new Peers(membership.peers, (peers, when) => this.#members.rememberPeers(peers, when));
-    this.#upgrade = new Upgrade(engine, supportedVersion, this.#members);
-    this.#election = new Election({
-      ...options,
-      engine,
-      supportedBy: (node) => this.#upgrade.supportedBy(node),
-    });
+    this.#election = new Election({ ...options, engine });
     this.#follower = new Follower(engine);
     const isInUse = () => this.environment.now - this.#usedAt <= IN_USE_TICKS;
     this.#catchUp = new CatchUp({
@@ -211,7 +201,6 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
     this.#resubmission = new Resubmission(engine);
     options.tracing?.entered(this.environment);
     options.tracing?.restored(engine);
-    this.#upgrade.review();
   }
 
   /**
@@ -339,10 +328,6 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
 
   get closed(): ClosedTimes {
     return this.environment.closed;
-  }
-
-  get version(): ClusterVersion {
-    return this.environment.version;
   }
 
   get isLeader(): boolean {
@@ -523,13 +508,12 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
     }
   }
 
-  /** `initialAddress` is the address under which `node` first joined, and `supported` is its highest cluster version. */
-  linkUp(node: NodeId, instance: Instance, initialAddress: Address, supported = LATEST_VERSION): void {
+  /** `initialAddress` is the address under which `node` first joined. */
+  linkUp(node: NodeId, instance: Instance, initialAddress: Address): void {
     if (!this.environment.isLinked(node)) this.options.tracing?.link('link up', node);
     this.environment.linkUp(node);
     this.#members.linkUp(node, initialAddress);
     this.#peers.linkUp(node, instance);
-    this.#upgrade.linkUp(node, supported);
     this.#election.linkUp(node);
     this.#livenessChanged();
   }
@@ -562,7 +546,6 @@ export class Core<T extends Types = Types, B extends BatchReply = BatchReply> im
       this.#prefetcher.tick();
       this.#members.tick();
       this.#peers.tick();
-      this.#upgrade.review();
       this.#election.tick();
       this.#follower.tick();
       this.#catchUp.review();

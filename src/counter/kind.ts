@@ -4,7 +4,6 @@
  */
 
 import type { ByteReader, ByteWriter } from '../base/bytes.ts';
-import type { ClusterVersion } from '../consensus/register/version.ts';
 import type { Change } from './entries/change.ts';
 import type { Content, Key } from './entries/entry.ts';
 import type { Bounds } from './limits/bounds.ts';
@@ -41,8 +40,8 @@ export interface AnyKind<O extends { readonly type: string }> {
 export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
   /**
    * Must be deterministic, because the proposer runs it to compute the next state, and the origin runs it again to compute
-   * the client's result. `value` has already been expired as of `now`. The two may run different releases, so a change of
-   * behavior needs a new field or kind, which origins use only from the next cluster version on.
+   * the client's result. `value` has already been expired as of `now`. The two may run different minor releases, so a
+   * change of behavior needs a new peer protocol.
    */
   apply(value: Value, operation: O, now: number): OperationResult;
   /** Whether the operation can set a TTL or start a rate limit window. If so, it needs a synchronized clock. */
@@ -114,7 +113,6 @@ export interface EntryInput {
   readonly content: Content | null;
   /** The first of TAGS_PER_OPERATION tags that no other operation uses. */
   readonly tag: number;
-  readonly version: ClusterVersion;
 }
 
 export interface EntryOutcome {

@@ -246,10 +246,6 @@ test.serial('quorate cluster restarts a node that finds damage, which then repai
       () => '',
     );
   const first = await startCluster(t, flags);
-  await eventually(
-    'the version rises',
-    async () => /"clusterVersion": "(?!2\.0)/.test(await get('/status')) || null,
-  );
   await fetch(`http://127.0.0.1:${port}/counter/apples`, { method: 'POST', body: '5' });
   first.child.kill('SIGINT');
   await once(first.child, 'exit');

@@ -2,6 +2,7 @@ import { mkdtemp, readdir, readFile, readlink, rm, symlink, writeFile } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { INVITATION_PATH } from '../../../src/consensus/transport/peer-routes.ts';
 import { hashOf, parseTokens } from '../../../src/service/auth/tokens.ts';
 import { connectRaw } from '../../base/net/raw-client.ts';
 import { freePorts, NodeProcess } from '../../cluster/processes.ts';
@@ -95,7 +96,7 @@ test.serial(
     ]);
 
     t.is((await node.request('GET', '/counter/a')).status, 401);
-    t.is((await node.request('POST', '/peer/invitation', '{}')).status, 403);
+    t.is((await node.request('POST', INVITATION_PATH, '{}')).status, 403);
     const client = await connectRaw(t, redis);
     client.write('GET a\r\n');
     await client.received('-NOAUTH');

@@ -202,9 +202,6 @@ function servedNode(cluster: TestCluster, id: NodeId, calls: string[]): ServedNo
     get membership() {
       return core.members.membership;
     },
-    get version() {
-      return core.version;
-    },
     get readiness() {
       return readinessOf(core, '');
     },

@@ -166,12 +166,10 @@ test('workers of node:cluster never share a port, which would put two databases 
   t.true((await startInWorkers({ port })).includes('start-failed'));
 });
 
-test('the status and the metrics report the cluster version and the time zone data', async (t) => {
+test('the status and the metrics report the time zone data', async (t) => {
   const { url } = await start(t);
   const get = async (path: string) => (await fetch(url + path)).text();
-  t.regex(await get('/status'), /"clusterVersion": "2.1"/);
   t.like(JSON.parse(await get('/status')), { tzdata: process.versions.tz });
   const metrics = await get('/metrics');
-  t.true(metrics.includes('quorate_cluster_version_info{version="2.1"} 1'));
   t.true(metrics.includes(`quorate_tzdata_info{version="${process.versions.tz}"} 1`));
 });

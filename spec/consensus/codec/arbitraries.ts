@@ -12,7 +12,6 @@ import {
   withEntry,
 } from '../../../src/consensus/register/recent-entries.ts';
 import type { BatchNumber, Counted } from '../../../src/consensus/register/state.ts';
-import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { type Account, NO_EXPIRY, type Run } from '../../../src/counter/accounts/credits.ts';
 import { type Ledger, PAYERS } from '../../../src/counter/accounts/ledger.ts';
 import type { Terms } from '../../../src/counter/accounts/terms.ts';
@@ -617,7 +616,6 @@ export const acks: fc.Arbitrary<Acks> = fc.record({
   origins: fc.uniqueArray(fc.record({ origin: uuidOrText, number: batchNumber }), {
     selector: ({ origin }) => origin,
   }),
-  version: fc.constant(LATEST_VERSION),
   horizon: natural,
   floor: fc.option(voteId, { nil: null }),
   closed: fc.array(fc.record({ era: natural, time: natural }), { maxLength: 3 }),

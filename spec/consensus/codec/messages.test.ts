@@ -8,7 +8,6 @@ import type { PeerMessage } from '../../../src/consensus/cluster/messages.ts';
 import { FrameDecoder, HEADER_BYTES } from '../../../src/consensus/codec/frame.ts';
 import * as codec from '../../../src/consensus/codec/messages.ts';
 import { MAX_SLOTS_PER_RANGE } from '../../../src/consensus/codec/term-messages.ts';
-import { OLDEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { withId } from '../../../src/consensus/register/vote.ts';
 import { MAX_FRAME_BYTES } from '../../../src/consensus/transport/channel.ts';
 import { COUNTER_MACHINE, counterVote } from '../../../src/counter/machine.ts';
@@ -140,7 +139,7 @@ const ballot = fields(1, 1, 0, 1);
 const perRegister = fields(1, 1, 1, 1);
 const id = fields(ballot, 2);
 const prepare = fields(2, c, ballot);
-const noAcks = fields(1, 0, OLDEST_VERSION, 0, 0, 0);
+const noAcks = fields(1, 0, 0, 0, 0, 0);
 const long = 'x'.repeat(MAX_NAME_BYTES + 1);
 const malformed: readonly [string, Buffer, RegExp][] = [
   ['an unknown code', fields(99, c, ballot), /^message code: expected a known code, found 99/],

@@ -6,7 +6,6 @@ import { KEYS_PER_BATCH } from '../../../src/base/limits.ts';
 import * as codec from '../../../src/consensus/codec/protocol.ts';
 import { ID_LENGTH } from '../../../src/consensus/register/recent-entries.ts';
 import { decodeNumber, encodeNumber } from '../../../src/consensus/register/state.ts';
-import { OLDEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { decodeContent, encodeContent } from '../../../src/counter/entries/entry.ts';
 import { decodeVerdicts } from '../../../src/counter/entries/keys.ts';
 import { decodeCommand, encodeCommand } from '../../../src/counter/state/command-format.ts';
@@ -69,7 +68,7 @@ for (const [what, decode, encoded, message] of [
   [
     'a second ack number of an origin',
     codec.decodeAcks,
-    fields(0, OLDEST_VERSION, 0, 0, 2, 0, 'a', 1, 1, 0, 'a', 1, 2),
+    fields(0, 0, 0, 0, 2, 0, 'a', 1, 1, 0, 'a', 1, 2),
     /^ack numbers: expected each origin once, found "a"$/,
   ],
   ['a batch without an amount', decodeCommand, fields(0, 0, 'a', 1, 1), /^batch amount: expected more bytes/],

@@ -100,18 +100,8 @@ export class TestCluster {
   connect(...pairs: (readonly [NodeId, NodeId])[]): void {
     for (const [a, b] of pairs) {
       this.#links.add(linkOf(a, b));
-      this.testNode(a).core.linkUp(
-        b,
-        instanceOn(this.testNode(b).disk.identity),
-        b,
-        this.testNode(b).supportedVersion,
-      );
-      this.testNode(b).core.linkUp(
-        a,
-        instanceOn(this.testNode(a).disk.identity),
-        a,
-        this.testNode(a).supportedVersion,
-      );
+      this.testNode(a).core.linkUp(b, instanceOn(this.testNode(b).disk.identity), b);
+      this.testNode(b).core.linkUp(a, instanceOn(this.testNode(a).disk.identity), a);
     }
     this.quiet();
   }
@@ -136,23 +126,12 @@ export class TestCluster {
 
   /** Kills `nodes` at once, so that they lose what isn't durable, and restarts them without any links. */
   crash(...nodes: NodeId[]): void {
-    this.#restart(nodes, {});
-  }
-
-  /** Like `crash`, but the nodes come back with a release that supports up to this version. */
-  install(supportedVersion: number, ...nodes: NodeId[]): void {
-    this.#restart(nodes, { supportedVersion });
-  }
-
-  #restart(nodes: readonly NodeId[], options: Options): void {
     for (const self of nodes) {
       for (const other of this.nodes.keys()) this.#cut(self, other);
-      const { store, disk, time, core, supportedVersion } = this.testNode(self);
+      const { store, disk, time, core } = this.testNode(self);
       store.kill();
       const next = new TestNode({
         ...this.#options,
-        supportedVersion,
-        ...options,
         self,
         disk,
         membership: core.members.membership,

@@ -7,7 +7,6 @@ import type { PeerMessage, Transport } from '../../../src/consensus/cluster/mess
 import { GROUP_COMMIT_SIZE } from '../../../src/consensus/engine/group-commit.ts';
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import type { Acks } from '../../../src/consensus/register/acks.ts';
-import { type ClusterVersion, LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import type { Store, StoreWrite } from '../../../src/consensus/store/store.ts';
 import { ABSENT_VOTER_TIMEOUT_MS } from '../../../src/consensus/sync/purge.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
@@ -41,7 +40,6 @@ export interface TestNodeOptions {
   readonly pageSize?: number;
   readonly flushGroup?: number;
   readonly maxEntries?: number;
-  readonly supportedVersion?: ClusterVersion;
   /** Creates a trace recorder for each run of a node. */
   readonly tracing?: (node: NodeId, store: Store) => TraceRecorder;
 }
@@ -61,7 +59,6 @@ export class TestNode {
   readonly disk: MemoryDisk<CounterTypes>;
   readonly store: MemoryStore;
   readonly core: CounterCore;
-  readonly supportedVersion: ClusterVersion;
   readonly writes: StoreWrite[] = [];
   readonly failures: Error[] = [];
   readonly answers: string[] = [];
@@ -87,7 +84,6 @@ export class TestNode {
       flushGroup = GROUP_COMMIT_SIZE,
       maxEntries = DEFAULT_MAX_ENTRIES,
     } = options;
-    this.supportedVersion = options.supportedVersion ?? LATEST_VERSION;
     this.clock = synchronizedClock(() => options.clock?.now ?? this.time);
     this.disk = options.disk ?? new MemoryDisk(COUNTER_MACHINE, `disk of ${self}`);
     this.store = new MemoryStore(this.disk, {
@@ -120,7 +116,6 @@ export class TestNode {
       flushGroup,
       maxEntries,
       isDiskFull: () => this.isDiskFull,
-      supportedVersion: this.supportedVersion,
     });
   }
 

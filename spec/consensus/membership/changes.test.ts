@@ -1,6 +1,7 @@
 /** Membership changes with operator mistakes, or with a node in an unusual state. */
 import test from 'ava';
 import { MAX_POLICIES } from '../../../src/base/limits.ts';
+import { QUERY_PATH } from '../../../src/consensus/transport/peer-routes.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import type { Policies } from '../../../src/counter/policy/policies.ts';
 import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
@@ -201,7 +202,7 @@ test.serial(
     const [a, b, c] = await machines(t, 3);
     const queries: unknown[] = [];
     for (const { server } of [a, b])
-      server.on('request', ({ url }) => url === '/peer/query' && queries.push(url));
+      server.on('request', ({ url }) => url === QUERY_PATH && queries.push(url));
     // On a slow machine, a check can outlast the hello, or a link can time out.
     await eventually('a restart needs one hello per peer and no HTTP query', async () => {
       await c.stop();

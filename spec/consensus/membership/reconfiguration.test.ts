@@ -1,11 +1,7 @@
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import { Reconfiguration } from '../../../src/consensus/membership/reconfiguration.ts';
 import type { ConfigResult } from '../../../src/consensus/membership/results.ts';
-import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { configResponse } from '../../../src/protocols/http/routes/config.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { cut, machines } from './machines.ts';
@@ -15,7 +11,6 @@ const UNCONFIGURED = {
   obstacle: null,
   isOldCopy: false,
   epoch: 0,
-  supportedVersion: LATEST_VERSION,
 };
 
 /** Changes the membership to `addresses`, with `a` as the coordinator. `act` runs once the change is chosen. */
@@ -98,23 +93,4 @@ test('a node that has missed a change does not confirm the outdated node list', 
     server.removeAllListeners('upgrade').on('upgrade', (_, socket) => socket.destroy());
   c.cables.cut.clear();
   t.regex(await c.configure([a, b, c]), /^409 this node has missed a membership change/);
-});
-
-test('a node of 1.x can be in no cluster with this release, whichever side is asked', async (t) => {
-  // As an unconfigured node of 1.2 responds.
-  const old = createServer(({ url }, response) => {
-    if (url === '/peer/query') response.end(JSON.stringify({ ...UNCONFIGURED, supportedVersion: 2 }));
-    else response.writeHead(url === '/peer/hello' ? 503 : 200).end('old');
-  });
-  await once(old.listen(0, '127.0.0.1'), 'listening');
-  t.teardown(() => old.close());
-  const address = `127.0.0.1:${(old.address() as AddressInfo).port}`;
-  const [member, fresh] = await machines(t, 1);
-  for (const node of [member, fresh])
-    t.regex(
-      await node.configure([node, address]),
-      /^409 .* runs Quorate 1\.x.*`quorate export`.*nothing was changed/,
-    );
-  t.regex(await fresh.ask('/peer/query', '{"type":"joinStatus","reservedBy":null}'), /^400 /);
-  t.regex(await fresh.ask('/peer/configuration', '{}'), /^404 /);
 });

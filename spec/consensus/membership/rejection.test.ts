@@ -3,7 +3,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { createService } from '../../../src/app/node/service.ts';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
-import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { clusterOf } from '../../../src/consensus/transport/hello.ts';
 import type { Links, LinksListener } from '../../../src/consensus/transport/links.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
@@ -73,7 +72,6 @@ test('a node that is rejected while it persists its configuration acknowledges n
           ...peer,
           cluster: '',
           id: PEER,
-          supportedVersion: LATEST_VERSION,
           initialAddress: PEER,
           from: PEER,
           to: SELF,
@@ -102,7 +100,6 @@ test('a replacement node is not rejected by a peer that missed the replacement',
     ...instanceOn('peer'),
     cluster: '',
     id: 'peer',
-    supportedVersion: LATEST_VERSION,
     initialAddress: PEER,
     from: PEER,
     to: SELF,
@@ -124,7 +121,6 @@ test('a rejection takes effect even if it cannot be persisted, and the log expla
     ...instanceOn('peer'),
     cluster: '',
     id: 'peer',
-    supportedVersion: LATEST_VERSION,
     initialAddress: PEER,
     from: PEER,
     to: SELF,
@@ -170,7 +166,6 @@ test('a readmitted node does not reuse its batch numbers', async (t) => {
     ...instanceOn('peer'),
     cluster: clusterOf(first.cluster),
     id: 'peer',
-    supportedVersion: LATEST_VERSION,
     initialAddress: PEER,
     from: PEER,
     to: SELF,

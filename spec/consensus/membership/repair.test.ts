@@ -1,21 +1,13 @@
 /** A damaged node replaces itself: the real admission, bootstrap and reconfiguration, on stores in memory. */
 
 import { randomUUID } from 'node:crypto';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { diagnose } from '../../../dashboard/health.ts';
 import { Model } from '../../../dashboard/model.ts';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
-import { VERSION_2_1 } from '../../../src/consensus/register/version.ts';
+import { INVITATION_PATH, QUERY_PATH } from '../../../src/consensus/transport/peer-routes.ts';
 import { eventually } from '../../cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
-
-/** Like `machines`, once the cluster version allows repairs. */
-async function upgraded(t: ExecutionContext, size: number) {
-  const all = await machines(t, size);
-  for (const { service } of all.slice(0, size))
-    await eventually('the version rises', async () => service?.clusterVersion === VERSION_2_1 || null);
-  return all;
-}
 
 const membershipOf = ({ service }: Machine) => service?.node.membership;
 const votersOf = (machine: Machine) => membershipOf(machine)?.configuration.voters.map(({ id }) => id);
@@ -28,7 +20,7 @@ async function repaired(machine: Machine): Promise<void> {
 /** Asks `peer` to replace the store `id`, once that store's link is down. */
 async function askToRepair(peer: Machine, id: string): Promise<string> {
   await eventually('the link is down', async () => !peer.service?.node.core?.alive.has(id) || null);
-  return peer.ask('/peer/query', JSON.stringify({ type: 'repair', id }));
+  return peer.ask(QUERY_PATH, JSON.stringify({ type: 'repair', id }));
 }
 
 async function headlineAt(machine: Machine): Promise<string> {
@@ -38,7 +30,7 @@ async function headlineAt(machine: Machine): Promise<string> {
 }
 
 test('each of three nodes replaces itself in turn, and the old IDs are forgotten', async (t) => {
-  const [a, b, c] = await upgraded(t, 3);
+  const [a, b, c] = await machines(t, 3);
   for (const [index, machine] of [c, a, b].entries()) {
     await machine.damage();
     await machine.start();
@@ -51,7 +43,7 @@ test('each of three nodes replaces itself in turn, and the old IDs are forgotten
 });
 
 test('a store with pending increments stays a departing node', async (t) => {
-  const [a, b, c] = await upgraded(t, 3);
+  const [a, b, c] = await machines(t, 3);
   cut(c, a, b);
   await c.says('/readyz', /no majority/);
   t.regex(await c.ask('/counter/a', '100'), /^202/);
@@ -63,7 +55,7 @@ test('a store with pending increments stays a departing node', async (t) => {
 });
 
 test('a store that is behind what its peers have seen stays a departing node', async (t) => {
-  const [a, b, c] = await upgraded(t, 3);
+  const [a, b, c] = await machines(t, 3);
   const { identity } = c.disk;
   for (const { service } of [a, b])
     await eventually(
@@ -78,7 +70,7 @@ test('a store that is behind what its peers have seen stays a departing node', a
 });
 
 test('a repair waits for a majority', async (t) => {
-  const [a, b, c] = await upgraded(t, 3);
+  const [a, b, c] = await machines(t, 3);
   await b.stop();
   await c.damage();
   await c.start();
@@ -90,7 +82,7 @@ test('a repair waits for a majority', async (t) => {
 });
 
 test('two damaged nodes reject a posted list, and the survivor names the commands of a restore', async (t) => {
-  const [a, b, c] = await upgraded(t, 3);
+  const [a, b, c] = await machines(t, 3);
   await a.stop();
   for (const machine of [b, c]) await machine.damage();
   for (const machine of [b, c]) await machine.start();
@@ -107,7 +99,7 @@ test('two damaged nodes reject a posted list, and the survivor names the command
 });
 
 test('damaged nodes accept a restore', async (t) => {
-  const [a, b, c] = await upgraded(t, 3);
+  const [a, b, c] = await machines(t, 3);
   for (const machine of [a, b, c]) await machine.damage();
   for (const machine of [a, b, c]) await machine.start();
   t.regex(await a.configure([a, b, c], { backup: 'a'.repeat(64) }), /^200/);
@@ -127,12 +119,12 @@ test("a damaged node doesn't take its own restored cluster for a new restore", a
   );
   const stores = { [c.address]: [c.predecessor?.id] };
   const invitation = { address: c.address, cluster, backup, configuration, moves, drained, stores };
-  t.regex(await c.ask('/peer/invitation', JSON.stringify(invitation)), /^409 .*found damage/);
+  t.regex(await c.ask(INVITATION_PATH, JSON.stringify(invitation)), /^409 .*found damage/);
   t.is(membershipOf(c), null);
 });
 
 test('a repair leaves alone another node whose disk is only unmounted', async (t) => {
-  const [a, , , d, e] = await upgraded(t, 5);
+  const [a, , , d, e] = await machines(t, 5);
   const unmounted = d.disk;
   await d.startOn();
   await e.damage();
@@ -144,9 +136,9 @@ test('a repair leaves alone another node whose disk is only unmounted', async (t
 });
 
 test('the query of a stranger evicts no member, whether it is running, stopped or empty', async (t) => {
-  const [a, , c] = await upgraded(t, 3);
+  const [a, , c] = await machines(t, 3);
   const { identity: id } = c.disk;
-  t.regex(await a.ask('/peer/query', JSON.stringify({ type: 'repair', id })), /is still running/);
+  t.regex(await a.ask(QUERY_PATH, JSON.stringify({ type: 'repair', id })), /is still running/);
   t.regex(await askToRepair(a, randomUUID()), /is not a voter/);
   await c.stop();
   t.regex(await askToRepair(a, id), /did not confirm/);
@@ -156,7 +148,7 @@ test('the query of a stranger evicts no member, whether it is running, stopped o
 });
 
 test('the replacement of another store cannot evict the voter at its address', async (t) => {
-  const [a, , c, d] = await upgraded(t, 3);
+  const [a, , c, d] = await machines(t, 3);
   const { identity: id } = c.disk;
   await c.damage();
   // As if the volume of another damaged node had been mounted here.
@@ -167,7 +159,7 @@ test('the replacement of another store cannot evict the voter at its address', a
 });
 
 test('a damaged departing node stays out', async (t) => {
-  const [a, b, c, d] = await upgraded(t, 4);
+  const [a, b, c, d] = await machines(t, 4);
   await d.damage();
   t.regex(await a.configure([a, b, c]), /^200/);
   await d.start();
@@ -176,7 +168,7 @@ test('a damaged departing node stays out', async (t) => {
 });
 
 test("an operator's change at the same time replaces the node once", async (t) => {
-  const [a, b, c, d] = await upgraded(t, 3);
+  const [a, b, c, d] = await machines(t, 3);
   await c.damage();
   await c.start();
   await eventually(
@@ -204,7 +196,7 @@ const STEPS: Record<string, (damaged: Machine, peers: readonly Machine[]) => unk
 for (const [step, isReached] of Object.entries(STEPS))
   for (const who of ['the damaged node', 'every node'])
     test.serial(`a repair finishes if ${who} restarts once ${step}`, async (t) => {
-      const [a, b, c] = await upgraded(t, 3);
+      const [a, b, c] = await machines(t, 3);
       await c.damage();
       await c.start();
       await new Promise<void>(function poll(resolve) {

@@ -5,7 +5,6 @@ import fc from 'fast-check';
 import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
 import { type Acks, ackOf, mergeAcks, NO_ACKS } from '../../../src/consensus/register/acks.ts';
 import { closedFor, currentOf } from '../../../src/consensus/register/closed-time.ts';
-import { OLDEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { stateIn } from '../../../src/counter/machine.ts';
 import { GET } from '../../../src/counter/ops/get.ts';
 import { apply, compacted, lastAppliedBatch, zero } from '../../../src/counter/state/state.ts';
@@ -26,7 +25,6 @@ const someAcks: fc.Arbitrary<Acks> = fc.record({
     }),
     { selector: ({ origin }) => origin },
   ),
-  version: fc.constantFrom(OLDEST_VERSION, OLDEST_VERSION + 1),
   horizon: fc.nat(3),
   closed: fc.array(fc.record({ era: fc.nat(3), time: fc.nat(5) })),
   floor: fc.option(
@@ -39,7 +37,6 @@ test('merging keeps the highest ack number of every origin, and the highest hori
   holds(
     fc.property(fc.array(someAcks), (all) => {
       const merged = all.reduce(mergeAcks, NO_ACKS);
-      t.true(merged.version === Math.max(OLDEST_VERSION, ...all.map(({ version }) => version)));
       t.is(merged.horizon, Math.max(0, ...all.map(({ horizon }) => horizon)));
       t.is(merged.floor?.slot ?? -1, Math.max(-1, ...all.map(({ floor }) => floor?.slot ?? -1)));
       const closed = all.flatMap((acks) => acks.closed);

@@ -3,7 +3,7 @@
  */
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
@@ -71,14 +71,16 @@ test('for damaged data, check explains how to rejoin the cluster, and export sav
   const content = await readFile(file);
   content[20] = (content[20] ?? 0) ^ 1;
   await writeFile(file, content);
+  // This keeps the node from repairing itself.
+  await mkdir(`${home}.damaged`);
   const start = await quorate('start', '1', '--data', data);
   t.is(start.code, 74);
   t.regex(start.errors, /entry 0 is damaged.*\. For next steps, run: quorate check 1 --data .*\n$/);
   const { code, output, errors } = await quorate('check', '1', '--data', data);
   t.is(code, 1, errors);
   t.regex(output, /^The data in .* is damaged:\n {2}.*journal-0: the journal is damaged: entry 0 is damaged/);
-  for (const command of [`mv ${home} ${home}.damaged`, `quorate start 1 --data ${data}`])
-    t.true(output.includes(`\n  ${command}\n`), output);
+  for (const advice of [`delete ${home}.damaged`, `\n  quorate start 1 --data ${data}\n`])
+    t.true(output.includes(advice), output);
   const left = await quorate('export', '--data', home);
   t.is(left.code, 5, left.errors);
   t.regex(left.errors, /^Damaged: .*journal-0: the journal is damaged/);

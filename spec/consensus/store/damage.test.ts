@@ -5,14 +5,11 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import test, { type ExecutionContext } from 'ava';
 import { open } from 'lmdb';
-import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
-import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { encodedState } from '../../../src/consensus/register/vote.ts';
 import { verifyDataFile } from '../../../src/consensus/store/data-file.ts';
 import { CorruptStoreError, StoreError } from '../../../src/consensus/store/errors.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
-import { INITIAL_SHARED_STATE } from '../../../src/consensus/store/store.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { slowTest } from '../../extent.ts';
 import { run } from './programs/child.ts';
@@ -39,7 +36,6 @@ async function createStore(directory: string): Promise<void> {
       const total = at % 100 === 0 ? 10n ** 6_000n : BigInt(at);
       return counterWrite(`c${at}`, chosen(round, total));
     });
-    // This raises the store's format, so a start no longer reads every record.
     await persist(store, { ...writeOf(...counters), shared: sharedAt(round) });
   }
   // The small record fits into freed pages, so the file ends with the overflow pages of the large one.
@@ -297,15 +293,6 @@ for (const [format, remedy] of [
     await assertRejectedAndUnchanged(t, directory, remedy);
   });
 }
-
-test("the store's format rises with the cluster version, which keeps this release out", async (t) => {
-  const { directory } = await copy(t);
-  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
-  const shared = { ...INITIAL_SHARED_STATE, acks: { ...NO_ACKS, version: LATEST_VERSION + 1 } };
-  await persist(store, { ...writeOf(), shared });
-  await store.close();
-  await assertRejectedAndUnchanged(t, directory, /Start this node with the newer release/);
-});
 
 async function assertRejectedAndUnchanged(t: ExecutionContext, directory: string, message: RegExp) {
   const files = (await readdir(directory)).filter((name) => !name.endsWith('-lock'));

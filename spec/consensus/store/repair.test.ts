@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { MalformedError } from '../../../src/base/bytes.ts';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
-import { VERSION_2_1 } from '../../../src/consensus/register/version.ts';
 import { usedBytes } from '../../../src/consensus/store/directory.ts';
 import { CorruptStoreError, DamageError, isDamage } from '../../../src/consensus/store/errors.ts';
 import { LOST_ENTRY } from '../../../src/consensus/store/journal.ts';
@@ -35,10 +34,7 @@ function withManifest<T>(directory: string, use: (manifest: Manifest) => T): T {
 }
 
 /** The closed store of node 3, with the counter `apples`. */
-async function stored(
-  t: ExecutionContext,
-  { writes = [] as StoreWrite[], isUpgraded = true, disk = '' } = {},
-) {
+async function stored(t: ExecutionContext, { writes = [] as StoreWrite[], disk = '' } = {}) {
   const data = disk || (await temporaryDirectory(t));
   const directory = join(data, '3');
   const options = { machine, directory, durability: 'disk' } as const;
@@ -46,7 +42,6 @@ async function stored(
   for (const write of [writeOf(counterWrite('apples', chosen(1))), ...writes]) await persist(store, write);
   const [id, position] = [store.identity, store.position()];
   await store.close();
-  if (isUpgraded) withManifest(directory, (manifest) => manifest.raiseFormat(VERSION_2_1));
   const mark = (error: Error = new DamageError('a verdict')) =>
     withManifest(directory, (manifest) => manifest.markDamaged(error));
   const start = async (more: Partial<RepairOptions> = {}) => {
@@ -72,10 +67,6 @@ test('a damaged store is set aside unchanged, and the new one names it', async (
   t.not(store.identity, id);
   t.deepEqual(store.predecessor, { id, directory: '3.damaged', drainedAt: position });
   t.is(await digestOf(kept), before);
-  t.is(
-    withManifest(directory, ({ format }) => format),
-    VERSION_2_1,
-  );
   t.like(await start(), { identity: store.identity, predecessor: store.predecessor });
 });
 
@@ -198,8 +189,7 @@ test('a repair is refused until the volume can hold a second copy', async (t) =>
   t.is((await start()).predecessor?.id, id);
 });
 
-test('a store stays where it is if 2.0 could open it, if it was rejected, or if it is behind a link', async (t) => {
-  const old = await stored(t, { isUpgraded: false });
+test('a store stays where it is if it was rejected, or if it is behind a link', async (t) => {
   const rejected = await stored(t);
   const store = await openLmdbStore(rejected.options);
   await store.setRejection({ by: '10.0.0.1', reason: 'an old copy', isOldCopy: true });
@@ -208,7 +198,6 @@ test('a store stays where it is if 2.0 could open it, if it was rejected, or if 
   await rename(linked.directory, join(linked.data, 'elsewhere'));
   await symlink('elsewhere', linked.directory);
   const cases = [
-    [old, /still 2\.0/],
     [rejected, /has rejected/],
     [linked, /symbolic link/],
   ] as const;

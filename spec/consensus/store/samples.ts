@@ -5,7 +5,6 @@ import type { Ballot, Vote, VoteId } from '../../../src/consensus/paxos/ballot.t
 import { EMPTY_REGISTER } from '../../../src/consensus/paxos/message.ts';
 import { type EntryRow, ID_LENGTH, NO_ENTRIES } from '../../../src/consensus/register/recent-entries.ts';
 import { Origins } from '../../../src/consensus/register/state.ts';
-import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import {
   type CounterRegister,
   type EntryWrite,
@@ -54,7 +53,6 @@ export function sharedAt(slot: number): SharedState {
       origins,
       horizon: slot,
       closed: [{ era: 1, time: slot }],
-      version: LATEST_VERSION,
       floor: idOf(slot),
     },
   };

@@ -1,10 +1,12 @@
-/** A store without witnesses, as 2.0 leaves it. spec/compatibility/rollback.test.ts runs that release itself. */
+/** A store without witnesses, as 2.0 leaves it. spec/compatibility/stored-data.test.ts opens what that release has really written. */
 import { cpSync, readFileSync, renameSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { open } from 'lmdb';
 import { FullDiskError } from '../../../src/consensus/store/errors.ts';
+import { OLDEST_FORMAT } from '../../../src/consensus/store/format.ts';
 import { DATA_FILE, openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
+import { Manifest } from '../../../src/consensus/store/manifest.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { mountDisk, resizeDisk } from './disk.ts';
@@ -34,6 +36,8 @@ async function createWithoutWitnesses(directory: string): Promise<void> {
   await new Promise<void>((resolve) => env.copy(`${file}.copy`, true, resolve));
   await root.close();
   renameSync(`${file}.copy`, file);
+  const manifest = new Manifest(directory);
+  await manifest.raiseFormat(OLDEST_FORMAT).finally(() => manifest.release());
 }
 
 test('a scan that ends early is damage, and never becomes what the witnesses say', async (t) => {

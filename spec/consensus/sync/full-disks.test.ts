@@ -1,5 +1,4 @@
 import test from 'ava';
-import { OLDEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
 function fill(cluster: TestCluster, nodes: string): void {
@@ -39,23 +38,4 @@ test('a full leader resigns if a majority has space, and otherwise keeps leading
   t.deepEqual(cluster.leaders, ['a']);
   fill(cluster, 'a');
   t.regex(cluster.leaders.join(), /^[bc]$/);
-});
-
-test('a node of 2.0 hears of a full disk only while the nodes with space are no majority', (t) => {
-  const cluster = new TestCluster(['a', 'b', 'c']);
-  cluster.install(OLDEST_VERSION, 'c');
-  cluster.connectAll();
-  const told = () =>
-    ['b', 'c'].filter((node) => {
-      const last = cluster.sent.findLast(
-        ({ from, to, message }) => from === 'a' && to === node && message.type === 'heartbeat',
-      )?.message;
-      return last?.type === 'heartbeat' && last.isDiskFull;
-    });
-  fill(cluster, 'a');
-  t.deepEqual(told(), ['b']);
-  fill(cluster, 'ab');
-  t.deepEqual(told(), ['b', 'c']);
-  fill(cluster, 'a');
-  t.deepEqual(told(), ['b']);
 });

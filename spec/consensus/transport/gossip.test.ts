@@ -4,7 +4,7 @@ import test from 'ava';
 import { GOSSIP_INTERVAL_MS, MAX_NODES, ticks } from '../../../src/base/limits.ts';
 import { nodeEndpoint } from '../../../src/consensus/cluster/addresses.ts';
 import { firstConfiguration } from '../../../src/consensus/cluster/configuration.ts';
-import { MAX_INVITATION_BODY } from '../../../src/consensus/transport/peer-routes.ts';
+import { INVITATION_PATH, MAX_INVITATION_BODY } from '../../../src/consensus/transport/peer-routes.ts';
 import { GOSSIP_DELAY_MS, linkTimings } from '../../../src/consensus/transport/timings.ts';
 import { link, startNode, tick, turn, until } from './nodes.ts';
 import { type RawServer, serve } from './raw.ts';
@@ -13,14 +13,12 @@ interface Peer extends RawServer {
   readonly invitations: unknown[];
 }
 
-const INVITATION = '/peer/invitation';
-
 /** An unconfigured peer: it rejects links, and passes each invitation's response to `respond`. */
 async function peerAt(host: string, respond: (response: ServerResponse) => void): Promise<Peer> {
   const invitations: unknown[] = [];
   const server = await serve(host, {
     onRequest(request, response) {
-      if (request.method === 'POST' && request.url === INVITATION) {
+      if (request.method === 'POST' && request.url === INVITATION_PATH) {
         void body(request).then((text) => {
           invitations.push([request.headers['content-type'], JSON.parse(text)]);
           respond(response);
@@ -123,7 +121,7 @@ test('a malformed invitation is rejected with the reason', async (t) => {
   const b = await startNode('127.0.0.2');
   const { host, port } = nodeEndpoint(b.node);
   const invite = async (body: string) => {
-    const response = await fetch(`http://${host}:${port}${INVITATION}`, { method: 'POST', body });
+    const response = await fetch(`http://${host}:${port}${INVITATION_PATH}`, { method: 'POST', body });
     return `${response.status} ${await response.text()}`;
   };
   const state = {
@@ -182,7 +180,7 @@ test('a peer that rejects the hello is not sent the configuration, and its reaso
   const other = await serve('127.0.0.3', {
     onRequest(request, response) {
       asked.push(request.url);
-      response.writeHead(409).end('another set of nodes\n');
+      response.writeHead(409, { 'quorate-hello': '{}' }).end('another set of nodes\n');
     },
   });
   const b = await startNode('127.0.0.2');

@@ -137,7 +137,7 @@ test('a frame carries only the ack numbers that changed, and the receiver gets a
   );
   t.is(deliveries[2]?.acks, deliveries[1]?.acks);
   const [bare = 0, , unchanged, oneChanged] = sizes;
-  // The code, the horizon, the version, the floor, two counts, the origin and the two parts of its number take one byte each.
+  // The code, the horizon, an unused field, the floor, two counts, the origin and the two parts of its number take one byte each.
   t.deepEqual([unchanged, oneChanged], [bare, bare + 9]);
 });
 

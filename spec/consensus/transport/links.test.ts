@@ -6,7 +6,6 @@ import { nodeEndpoint } from '../../../src/consensus/cluster/addresses.ts';
 import { HEARTBEAT } from '../../../src/consensus/codec/frame.ts';
 import { encodeFrame } from '../../../src/consensus/codec/messages.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
-import { LATEST_VERSION } from '../../../src/consensus/register/version.ts';
 import { HELLO_HEADER, LINK_PROTOCOL } from '../../../src/consensus/transport/hello.ts';
 import { MAX_DIAL_BACKOFF_MS } from '../../../src/consensus/transport/timings.ts';
 import { counterVote } from '../../../src/counter/machine.ts';
@@ -188,7 +187,6 @@ test('the listener gets the ack numbers of each send, and a new link starts with
     origins: [{ origin: a.node, number: { incarnation: 1, sequence: 7 } }],
     horizon: 5,
     closed: [{ era: 1, time: 9 }],
-    version: LATEST_VERSION,
     floor,
   };
   a.links.send(b.node, [numbered(1)], acks);

@@ -1,6 +1,10 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Link } from '../../../src/consensus/transport/link.ts';
-import { type CloneReport, cloneReportSchema } from '../../../src/consensus/transport/peer-routes.ts';
+import {
+  type CloneReport,
+  cloneReportSchema,
+  QUERY_PATH,
+} from '../../../src/consensus/transport/peer-routes.ts';
 import { instanceAt, link, startNode, type TestNode, until } from './nodes.ts';
 
 const REPORT: CloneReport = { known: null, other: 'running' };
@@ -18,7 +22,7 @@ async function pair(t: ExecutionContext) {
   await link(a, b);
   b.onQuery = async () => REPORT;
   const requests: unknown[] = [];
-  b.server.on('request', ({ url }) => url === '/peer/query' && requests.push(url));
+  b.server.on('request', ({ url }) => url === QUERY_PATH && requests.push(url));
   return { a, b, requests };
 }
 

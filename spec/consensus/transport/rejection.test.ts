@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { nodeEndpoint } from '../../../src/consensus/cluster/addresses.ts';
 import { HEARTBEAT } from '../../../src/consensus/codec/frame.ts';
-import { type Hello, LINK_PROTOCOL, PROTOCOLS } from '../../../src/consensus/transport/hello.ts';
+import { type Hello, LINK_PROTOCOL, PEER_PROTOCOL } from '../../../src/consensus/transport/hello.ts';
 import { startNode, type TestNode, tick, turn, until } from './nodes.ts';
 import { call, helloOf, serve, welcome } from './raw.ts';
 
@@ -45,7 +45,7 @@ test('a malformed hello is rejected', async (t) => {
     '["1"]',
     '{}',
     '{"protocols":[9]}',
-    JSON.stringify({ protocols: PROTOCOLS }),
+    JSON.stringify({ protocols: [PEER_PROTOCOL, PEER_PROTOCOL] }),
     JSON.stringify({ ...JSON.parse(helloOf(caller, node.node, [caller])), incarnation: -1 }),
   ]) {
     t.regex(await rejection(t, node, '127.0.0.2', text), /^400 .*expected/, text);
@@ -53,21 +53,20 @@ test('a malformed hello is rejected', async (t) => {
   await node.kill();
 });
 
-test('a peer that supports only newer or only older protocols gets advice, even from an unconfigured node', async (t) => {
-  const [oldest, latest] = PROTOCOLS;
+test('a peer with a newer or an older protocol gets advice, even from an unconfigured node', async (t) => {
   for (const node of [(await accepting()).node, await startNode('127.0.0.5')]) {
     t.teardown(() => node.kill());
     const replyTo = (...protocols: number[]) =>
       rejection(t, node, '127.0.0.2', JSON.stringify({ protocols }));
-    t.regex(await replyTo(latest + 1, latest + 3), /^409 .* one minor version at a time$/);
-    t.regex(await replyTo(1, oldest - 1), /^409 .* `quorate export` with 1\.x/);
+    for (const other of [PEER_PROTOCOL + 1, PEER_PROTOCOL - 1])
+      t.regex(await replyTo(other, other), /^409 .* different peer protocols.* Finish upgrading/);
   }
 });
 
-test('a newer version that still supports this protocol is accepted, even with unknown fields', async (t) => {
+test('a newer release with this protocol is accepted, even with unknown fields', async (t) => {
   const { node, nodes } = await accepting();
   const text = JSON.parse(helloOf(caller, node.node, nodes));
-  const later = { ...text, protocols: [PROTOCOLS[0], PROTOCOLS[1] + 3], more: ['what', 'ever'] };
+  const later = { ...text, more: ['what', 'ever'] };
   const { response } = await call(node.node, '127.0.0.2', JSON.stringify(later));
   t.is(response.statusCode, 101);
   await node.kill();

@@ -16,7 +16,6 @@ import {
   MAX_STORED_METERS,
   MAX_TIME_MS,
 } from '../../../src/base/limits.ts';
-import { VERSION_2_1 } from '../../../src/consensus/register/version.ts';
 import { type Content, decodeContent, encodeContent, type Key } from '../../../src/counter/entries/entry.ts';
 import { held, heldIn } from '../../../src/counter/holds/hold-groups.ts';
 import { MODES } from '../../../src/counter/limits/bounds.ts';
@@ -110,7 +109,6 @@ const anyCounter = fc.array(anyStep, { minLength: 1, maxLength: 12 }).map((steps
       key: KEY,
       content,
       keyTime: 0,
-      version: VERSION_2_1,
       tag: 1 + 4 * at,
     });
     value = result.value;
@@ -198,7 +196,6 @@ test('an edited record is either rejected, or yields only states and entries tha
                 key: KEY,
                 content,
                 keyTime: 0,
-                version: VERSION_2_1,
                 tag: 1_000,
               }).result.value,
             );
@@ -218,7 +215,7 @@ test("releasing a hold that exceeds its group's totals creates no capacity", (t)
   const { result } = applyEntryOperation(
     value,
     { type: 'void-hold', isAbort: false },
-    { now: 0, key: KEY, content, keyTime: 0, tag: 2, version: VERSION_2_1 },
+    { now: 0, key: KEY, content, keyTime: 0, tag: 2 },
   );
   t.like(result.value.holds?.groups, [{ count: 1, up: 0n }]);
   t.is(heldIn(result.value.holds, 9), 0n);

@@ -22,11 +22,6 @@ export const ackRules: NodeRules<'acks'> = {
       () => `it was ${JSON.stringify(known.closed)}`,
     );
     demand(
-      changed.version >= known.version,
-      'the cluster version never decreases',
-      () => `it was ${known.version}`,
-    );
-    demand(
       compareVotes(changed.floor, known.floor) >= 0,
       "a node's entry floor never decreases",
       () => `it was ${nameOf(known.floor)}`,

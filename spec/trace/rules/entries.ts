@@ -167,7 +167,6 @@ export function keyContextOf(site: Site, base: CounterState | null, line: Accept
     floor: acks.floor,
     horizon: acks.horizon,
     closed: acks.closed,
-    version: acks.version,
     evictionPoint: null,
     isFull,
     maxRecentBytes,

@@ -2,7 +2,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { ApplyContext } from '../../../src/consensus/register/machine.ts';
 import { type Entry, recentEntry } from '../../../src/consensus/register/recent-entries.ts';
-import { VERSION_2_1 } from '../../../src/consensus/register/version.ts';
 import { NO_EXPIRY } from '../../../src/counter/accounts/credits.ts';
 import { droppedAt } from '../../../src/counter/limits/meters.ts';
 import { decodeHistory, HISTORY_ID } from '../../../src/counter/state/history-entry.ts';
@@ -31,11 +30,6 @@ export function checkHistoryEntry(
       : undefined;
   const [had, has] = [entryOf(before), entryOf(after)];
   if (written && !isDeepStrictEqual(written, earlier)) {
-    demand(
-      stored.version >= VERSION_2_1,
-      'a history entry needs cluster version 2.1',
-      () => `it is ${stored.version}`,
-    );
     const previous = earlier ?? had;
     // A row that has expired may have been purged, so the proposer can't always follow it.
     if (previous && previous.expiresAt > stored.horizon)

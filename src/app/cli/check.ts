@@ -4,7 +4,6 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { explain } from '../../base/observe/explain.ts';
 import { type Membership, membersOf } from '../../consensus/cluster/membership.ts';
-import { VERSION_2_1 } from '../../consensus/register/version.ts';
 import { DAMAGED_SUFFIX, damagedDirectoryOf } from '../../consensus/store/directory.ts';
 import { isDamage, StoreInUseError } from '../../consensus/store/errors.ts';
 import type { Checked, StoreContents } from '../../consensus/store/offline.ts';
@@ -101,10 +100,10 @@ function adviceForDamaged(id: string, options: CheckOptions, checked: Checked): 
 }
 
 function canRepairItself({ contents, damages }: Checked): boolean {
-  // If nothing can be read, the format is unknown. A node that can't repair itself says so when it starts.
+  // If nothing can be read, a rejection is unknown. A node that can't repair itself says so when it starts.
   if (contents === null) return damages.some(isDamage);
   const { damage, isDoubtful, rejection } = contents.identification;
-  if (contents.format < VERSION_2_1 || rejection !== null) return false;
+  if (rejection !== null) return false;
   return damage === undefined ? damages.some(isDamage) : !isDoubtful;
 }
 

@@ -5,7 +5,6 @@ import { COUNTERS_PER_IMPORT } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { tryParseJson } from '../../consensus/codec/configuration.ts';
-import { OLDEST_VERSION, releaseOf } from '../../consensus/register/version.ts';
 import { loadPolicies } from '../../counter/policy/reload.ts';
 import { checkSubscription, type OnInvalid } from '../../service/backup/convert.ts';
 import {
@@ -29,15 +28,7 @@ import {
   warnOfGaps,
 } from './open-backup.ts';
 import { formatCounters, formatEntries, formatRecords, ProgressLine } from './output.ts';
-import {
-  expectOk,
-  isInDoubt,
-  jsonOf,
-  NoResponseError,
-  requestNode,
-  requestOk,
-  withRetries,
-} from './request.ts';
+import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
 import { type CounterFate, RestoredCounters } from './restored-counters.ts';
 import type { Target, Targets } from './targets.ts';
 
@@ -218,8 +209,6 @@ class Restorer {
   readonly #fates = new Map<string, CounterFate>();
   /** Null in a restore, whose cluster has no erases of its own. */
   readonly #erasures: Erasures | null;
-  /** Whether the cluster version allows undoing an erase. Undefined until there is one to undo. */
-  #canUndoErases: boolean | undefined;
   #hasSkippedHolds = false;
   readonly #tagOffset = randomInt(1, 2 ** 47);
   /** The latest expiry of an entry that wasn't restored because it has expired. */
@@ -270,12 +259,7 @@ class Restorer {
 
   async #undoErases(last?: EntryRecord): Promise<void> {
     const erases = this.#erasures?.take(last) ?? [];
-    if (erases.length === 0) return;
-    this.#canUndoErases ??= await this.#retry(async (node, signal) => {
-      const { clusterVersion } = jsonOf(await requestOk(node, '/status', { signal }));
-      return clusterVersion !== releaseOf(OLDEST_VERSION);
-    });
-    for (let at = 0; this.#canUndoErases && at < erases.length; at += COUNTERS_PER_IMPORT)
+    for (let at = 0; at < erases.length; at += COUNTERS_PER_IMPORT)
       await this.#sendAll(erases.slice(at, at + COUNTERS_PER_IMPORT), { undoErase: true });
   }
 
@@ -436,10 +420,6 @@ class Restorer {
         "Warning: some holds already existed, and may differ from the backup's. If their counters had been deleted, " +
           'a retried commit can count again, and a hold that has ended since the backup stays reserved until it expires. ' +
           'To replace them, run the import with --overwrite.',
-      );
-    if (this.#canUndoErases === false)
-      lines.push(
-        'If a customer was erased after this backup, their activity stays hidden. To uncover it, run the import again once the cluster version is 2.1.',
       );
     if (skipped > 0 && this.#conflicts === 0) lines.push('All skipped counters match the backup.');
     if (this.#conflicts > 0)

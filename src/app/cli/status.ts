@@ -74,7 +74,7 @@ function formatStatus(view: View, node: Target, live: number | null): string {
     return `${headline}. ${forCommandLine(detail)}\n${advice}`;
   if (view.nodes.length === 0)
     return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}\n${RESTORE_ADVICE}`;
-  const { records, keys, clusterVersion, policies } = view.cluster.own;
+  const { records, keys, policies } = view.cluster.own;
   const rows = view.nodes.map(({ address, state, since, rejection, status, rates }: NodeView) => [
     address,
     rejection !== null ? 'rejected' : state === 'up' || since === null ? state : `${state} for ${ago(since)}`,
@@ -93,7 +93,6 @@ function formatStatus(view: View, node: Target, live: number | null): string {
     '',
     `${live === null ? '' : `Counters: ${count(live)}. `}Records on disk: ${count(records)}. Keys and holds: ${count(keys.stored)} of ${count(keys.max)}.`,
     `Backups: ${backupSummary(view)}`,
-    `Cluster version: ${clusterVersion}`,
     ...(policies ? [`Policies: ${policies}`] : []),
     `Dashboard: ${urlOf(node, '/')}`,
   ].join('\n');

@@ -30,7 +30,6 @@ import { awaitingRepair, LIST_CHANGED } from '../../consensus/membership/results
 import { isHere, linkSettingsOf, locate } from '../../consensus/membership/self-discovery.ts';
 import type { NodeId } from '../../consensus/paxos/ballot.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
-import type { ClusterVersion } from '../../consensus/register/version.ts';
 import type { NodeStore } from '../../consensus/store/store.ts';
 import { clusterOf, type Hello, type LinkSettings } from '../../consensus/transport/hello.ts';
 import type { Links, LinksListener } from '../../consensus/transport/links.ts';
@@ -142,7 +141,6 @@ export class ClusterNode {
       instance: this.#instance,
       durability: options.settings.durability,
       membership: () => this.#membership,
-      version: () => this.version,
       cloneDetector: this.cloneDetector,
       removed: ({ from }) =>
         void this.links.requestPeer(from, INVITATION_PATH, { json: { ...clusterState(), address: from } }),
@@ -161,7 +159,7 @@ export class ClusterNode {
         this.reachability.changed(peer);
         this.#redisAddresses.set(peer, redisAddressIn(hello.attributes));
         this.clock.peersChanged();
-        this.#core?.linkUp(peer, hello, hello.initialAddress, hello.supportedVersion);
+        this.#core?.linkUp(peer, hello, hello.initialAddress);
         this.cloneDetector.linkUp(hello);
       },
       down: (peer) => {
@@ -195,10 +193,6 @@ export class ClusterNode {
 
   get membership(): Membership | null {
     return this.#membership;
-  }
-
-  get version(): ClusterVersion {
-    return this.#core?.version ?? this.#options.store.shared().acks.version;
   }
 
   get failure(): Error | null {

@@ -10,7 +10,6 @@ import { stalenessOf } from '../../consensus/membership/report.ts';
 import type { ConfigRequest, ConfigResult, Readiness } from '../../consensus/membership/results.ts';
 import { RESTORING, storeFailed } from '../../consensus/membership/results.ts';
 import { majority } from '../../consensus/paxos/environment.ts';
-import type { ClusterVersion } from '../../consensus/register/version.ts';
 import type { NodeStore, Snapshot } from '../../consensus/store/store.ts';
 import type { SnapshotReply } from '../../consensus/sync/snapshots.ts';
 import { type Assignment, NO_ASSIGNMENT, type Policy } from '../../counter/limits/policy.ts';
@@ -98,7 +97,7 @@ const NO_STATS = {
 
 /** What the service uses of a `ClusterNode`. None of it involves sockets or timers, so tests can supply it. */
 export interface ServedNode
-  extends Pick<ClusterNode, 'id' | 'core' | 'membership' | 'version' | 'addressOf' | 'tick' | 'announceStop'>,
+  extends Pick<ClusterNode, 'id' | 'core' | 'membership' | 'addressOf' | 'tick' | 'announceStop'>,
     Pick<
       ClusterNode,
       'failure' | 'readiness' | 'report' | 'admissionWarnings' | 'isConnecting' | 'reportOverload'
@@ -238,10 +237,6 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
 
   get keyTime(): number {
     return Math.max(this.now, (this.node.core?.horizon ?? 0) + 1);
-  }
-
-  get clusterVersion(): ClusterVersion {
-    return this.node.version;
   }
 
   readonly #executeIfSpace: Execute = (request, done) => {

@@ -22,12 +22,10 @@ import {
   withClosed,
   withFloor,
   withHorizon,
-  withVersion,
 } from '../register/acks.ts';
 import { type ClosedTime, type ClosedTimes, currentOf } from '../register/closed-time.ts';
 import { checkOwnBatch, type Minority, type OriginEnvironment } from '../register/delivery.ts';
 import type { BatchNumber } from '../register/state.ts';
-import type { ClusterVersion } from '../register/version.ts';
 import type { ClusterTime } from './clocks.ts';
 import type { View } from './configuration.ts';
 
@@ -377,10 +375,6 @@ export class NodeEnvironment implements OriginEnvironment {
     return currentOf(this.#acks.closed).time;
   }
 
-  get version(): ClusterVersion {
-    return this.#acks.version;
-  }
-
   /** A node that is gone has acknowledged everything. */
   isAcknowledged(origin: NodeId, number: BatchNumber): boolean {
     const ack = ackOf(this.#acks, origin);
@@ -394,10 +388,10 @@ export class NodeEnvironment implements OriginEnvironment {
   receiveAcks(received: Acks): void {
     const own = ackOf(received, this.self);
     if (own !== null) checkOwnBatch(this, { incarnation: own.incarnation, sequence: own.sequence - 1 });
-    const { origins, horizon, floor, closed, version } = received;
+    const { origins, horizon, floor, closed } = received;
     const present =
       this.gone.length === 0 ? origins : origins.filter(({ origin }) => !this.gone.includes(origin));
-    this.#acks = mergeAcks(this.#acks, { origins: present, horizon, floor, closed, version });
+    this.#acks = mergeAcks(this.#acks, { origins: present, horizon, floor, closed });
   }
 
   raiseHorizon(horizon: number): void {
@@ -406,10 +400,6 @@ export class NodeEnvironment implements OriginEnvironment {
 
   raiseClosedTime(closed: ClosedTime): void {
     this.#acks = withClosed(this.#acks, closed);
-  }
-
-  raiseVersion(version: ClusterVersion): void {
-    this.#acks = withVersion(this.#acks, version);
   }
 
   raiseFloor(floor: VoteId | null): void {

@@ -184,7 +184,7 @@ export interface Probe {
   readonly payload: Buffer;
 }
 
-/** The body of a POST /peer/query, or of its response. */
+/** The body of a query to a peer, or of its response. */
 export interface LinkQuery {
   readonly type: 'query';
   readonly isReply: boolean;

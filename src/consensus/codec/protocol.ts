@@ -18,7 +18,6 @@ import type { EntryRow } from '../register/recent-entries.ts';
 import { decodeEntryId } from '../register/recent-entries.ts';
 import type { State } from '../register/state.ts';
 import { decodeNumber, encodeNumber } from '../register/state.ts';
-import { LATEST_VERSION } from '../register/version.ts';
 import { encodedState, readVote } from '../register/vote.ts';
 
 /** How a link or a store encodes node IDs, states and commands. */
@@ -143,11 +142,12 @@ function decodeOrSame<T>(from: ByteReader, what: string, same: T | null, decode:
 
 export function encodeAcks(
   to: ByteWriter,
-  { origins, horizon, floor, closed, version }: Acks,
+  { origins, horizon, floor, closed }: Acks,
   nodes: NodeCodec,
 ): void {
   to.natural(horizon);
-  to.natural(version);
+  // Unused. Stores have this field, so it keeps their records readable.
+  to.natural(0);
   to.optional(floor, (id) => encodeVoteId(to, id, nodes));
   to.list(closed, ({ era, time }) => {
     to.natural(era);
@@ -161,7 +161,7 @@ export function encodeAcks(
 
 export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
   const horizon = from.natural('horizon');
-  const version = from.choice(LATEST_VERSION + 1, 'cluster version');
+  from.natural('unused field');
   const floor = from.optional('entry floor', () => decodeVoteId(from, nodes));
   const closed = from.list('closed times', () => ({
     era: from.natural('era'),
@@ -174,7 +174,7 @@ export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
     seen.add(origin);
     return { origin, number: decodeNumber(from) };
   });
-  return { origins, horizon, floor, closed, version };
+  return { origins, horizon, floor, closed };
 }
 
 export function encodeRows(to: ByteWriter, rows: readonly EntryRow[], nodes: NodeCodec): void {

@@ -4,7 +4,6 @@ import { majority } from '../paxos/environment.ts';
 import type { ClosedTimes } from '../register/closed-time.ts';
 import type { MachineEvent, StoredEntries } from '../register/machine.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
-import type { ClusterVersion } from '../register/version.ts';
 import { NameMap } from '../store/name-map.ts';
 import { type EntryPage, type EntryWrite, entryKey, type Store } from '../store/store.ts';
 import type { SharedRegisters } from './shared.ts';
@@ -62,10 +61,6 @@ export class EntryRows implements StoredEntries {
 
   get closed(): ClosedTimes {
     return this.#options.environment.closed;
-  }
-
-  get version(): ClusterVersion {
-    return this.#options.environment.version;
   }
 
   get isFull(): boolean {

@@ -17,7 +17,6 @@ import {
 } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { counts } from '../register/state.ts';
-import { type ClusterVersion, MIGRATION_ADVICE, OLDEST_VERSION, releaseOf } from '../register/version.ts';
 import type { Durability, NodeStore, Store, StoreRejection } from '../store/store.ts';
 import {
   clusterOf,
@@ -50,7 +49,6 @@ interface AdmissionOptions {
   readonly log: Log;
   /** Null until this node is configured. */
   readonly membership: () => Membership | null;
-  readonly version: () => ClusterVersion;
   readonly cloneDetector: Pick<CloneDetector, 'known' | 'isAlone'>;
   /** Called on a handshake from a node that doesn't know yet that it was removed. */
   readonly removed: (hello: Hello) => void;
@@ -150,8 +148,6 @@ export class Admission {
       ? null
       : (checkInstance(hello.known, instance) ?? this.#staleness(hello));
     if (ours !== null) return { status: GONE, reason: this.#rejectSelf(hello, ours) };
-    const outdated = checkVersion(hello.supportedVersion, this.#options.version());
-    if (outdated !== null) return { status: 409, reason: `${from} ${outdated}` };
     if (!cloneDetector.isAlone(hello))
       return {
         status: TOO_EARLY,
@@ -251,13 +247,6 @@ function leftBehind({ address, backup }: Membership, hello: Hello): string {
     `${restored} was restored from a backup, and ${old} still has the data of the cluster before the restore. ` +
     `Stop ${old}, move its data directory aside, and start it again`
   );
-}
-
-/** Why a node can't be a member, phrased to follow its address. Null if it supports the cluster version. */
-export function checkVersion(supported: number, version: ClusterVersion): string | null {
-  if (supported >= version) return null;
-  const advice = supported < OLDEST_VERSION ? `to keep its data, ${MIGRATION_ADVICE}` : 'upgrade that node';
-  return `runs Quorate ${releaseOf(supported)}, but the cluster version is ${releaseOf(version)}: ${advice}`;
 }
 
 /**

@@ -14,12 +14,11 @@ import {
   REMOVED,
 } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import { LATEST_VERSION, OLDEST_VERSION } from '../register/version.ts';
 import type { NodeStore, Predecessor } from '../store/store.ts';
 import { FOREIGN, type LinkRejection } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { Invitation, JoinStatus, RepairResult } from '../transport/peer-routes.ts';
-import { type Admission, checkVersion, hasVotes } from './admission.ts';
+import { type Admission, hasVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
 import {
   DECISION_TIMEOUT_MS,
@@ -153,7 +152,6 @@ export class Bootstrap {
       obstacle,
       isOldCopy: admission.rejection?.isOldCopy === true,
       epoch,
-      supportedVersion: LATEST_VERSION,
       ...(replacement && { replacement }),
     };
   }
@@ -228,15 +226,14 @@ export class Bootstrap {
     const others = addresses.filter((other) => other !== address);
     // A peer's list is already in effect, so rejecting it would only keep this node out.
     const checked = sender === 'operator' ? others : [];
-    const [outdated, ids] = await Promise.all([
-      outdatedNode(node, checked),
+    const [ids] = await Promise.all([
       node.links.identify(checked),
       node.greet(membership, [...new Set([...others, ...rejectedBy])]),
     ]);
     if (node.admission.rejection !== null) return rejected(node);
     const twice = listedTwice(new Map([[address, this.#store.identity], ...ids]));
     if (twice !== null) return sameNode(twice);
-    const obstacle = outdated ?? foreignNode(node, others);
+    const obstacle = foreignNode(node, others);
     if (obstacle !== null) return { type: 'conflict', reason: obstacle };
     if (this.#reserved !== null && performance.now() < this.#reserved.until) {
       const reason = `${this.#reserved.by} is adding this node to its cluster; nothing was changed`;
@@ -317,16 +314,6 @@ export class Bootstrap {
     if (node.admission.rejection !== null) return rejected(node);
     return { type: 'configured', self: membership.address, changed: true };
   }
-}
-
-/** Why this node must not bootstrap: a listed node runs a release that it could never connect to. Null if none is known to. */
-async function outdatedNode({ links }: Host, addresses: readonly Address[]): Promise<string | null> {
-  const statuses = await Promise.all(addresses.map((address) => joinStatusOf(links, address, null)));
-  for (const [at, status] of statuses.entries()) {
-    const outdated = status && checkVersion(status.supportedVersion, OLDEST_VERSION);
-    if (outdated !== null) return `${addresses[at]} ${outdated}; nothing was changed`;
-  }
-  return null;
 }
 
 /** The response of a configured node to a request to create its cluster from `backup`. */

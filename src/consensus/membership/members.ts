@@ -21,7 +21,6 @@ import type { Engine } from '../engine/engine.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { isCaughtUp, majority } from '../paxos/environment.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
-import type { ClusterVersion } from '../register/version.ts';
 import type { Freshness } from '../sync/election.ts';
 import { NextConfiguration } from './next-configuration.ts';
 
@@ -55,7 +54,6 @@ export interface LocalNode {
   readonly alive: ReadonlySet<NodeId>;
   readonly hasMajority: boolean;
   readonly awaitsNewVoters: boolean;
-  readonly version: ClusterVersion;
   readonly impairment: string | null;
   readonly freshness: Freshness;
   /** The last instance of `node` that was connected, or null if it has never connected. */

@@ -18,12 +18,10 @@ import { type KnownNode, type Membership, membersOf } from '../cluster/membershi
 import { tryParseJson } from '../codec/configuration.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
-import { type ClusterVersion, LATEST_VERSION } from '../register/version.ts';
 import { FORBIDDEN, type HelloResult } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { RequestPeer } from '../transport/peer-client.ts';
 import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/peer-routes.ts';
-import { checkVersion } from './admission.ts';
 import { CLONE_CHECK_TIMEOUT_MS, MAX_CLONE_CHECK_PEERS } from './clone-detection.ts';
 import type { LocalNode } from './members.ts';
 import type { ConfigRequest, ConfigResult } from './results.ts';
@@ -149,7 +147,7 @@ export class Reconfiguration {
       const rejection =
         checkPreconditions(core, found) ??
         (await vetoOf(request, found.joining)) ??
-        (await reserve(this.#options, found.joining, address, core.version));
+        (await reserve(this.#options, found.joining, address));
       if (rejection !== null && !isDecided()) return rejection;
     }
     if (!isDecided()) core.propose(change);
@@ -223,7 +221,6 @@ export function replaceableVoter(core: LocalNode, id: NodeId): KnownNode | Confi
   if (core.alive.has(id)) return conflict(`the store ${id} is still running at ${voter.address}`);
   if (!voters.some(({ name }) => name === membership.self))
     return unavailable(`${membership.address} was removed from the cluster`);
-  // The cluster version doesn't matter. The damaged store may be the only one that had raised it, and it can't rise without that voter.
   return voter;
 }
 
@@ -340,7 +337,7 @@ async function probe(
     if (!isVoter) joining.push(address);
     if (handshake === 'unconfigured' || (isSameList && voter?.id === null)) continue;
     const status = await joinStatusOf(links, address, null);
-    const rejection = isVoter ? checkVoter(address, status) : checkJoiningNode(address, status, core.version);
+    const rejection = isVoter ? checkVoter(address, status) : checkJoiningNode(address, status);
     if (rejection !== null) return rejection;
   }
   const awaited = others.filter((address) => ids.has(address));
@@ -391,12 +388,9 @@ async function reserve(
   { links }: ReconfigurationOptions,
   joining: readonly Address[],
   reservedBy: Address,
-  version: ClusterVersion,
 ): Promise<ConfigResult | null> {
   const rejections = await Promise.all(
-    joining.map(async (address) =>
-      checkJoiningNode(address, await joinStatusOf(links, address, reservedBy), version),
-    ),
+    joining.map(async (address) => checkJoiningNode(address, await joinStatusOf(links, address, reservedBy))),
   );
   return rejections.find((rejection) => rejection !== null) ?? null;
 }
@@ -407,7 +401,7 @@ export function joinStatusOf(
   reservedBy: Address | null,
   timeoutMs?: number,
 ) {
-  const query = { type: 'joinStatus', reservedBy, supportedVersion: LATEST_VERSION } as const;
+  const query = { type: 'joinStatus', reservedBy } as const;
   return queryPeer(requestPeer, node, query, joinStatusSchema, timeoutMs);
 }
 
@@ -430,15 +424,11 @@ function checkVoter(address: Address, status: JoinStatus | null): ConfigResult |
   return conflict(`the node at ${address} advertises itself as ${own}: ${advice}; nothing was changed`);
 }
 
-function checkJoiningNode(
-  address: Address,
-  status: JoinStatus | null,
-  version: ClusterVersion,
-): ConfigResult | null {
+function checkJoiningNode(address: Address, status: JoinStatus | null): ConfigResult | null {
   if (status === null)
-    return unavailable(`${address} did not respond, or runs an incompatible version; nothing was changed`);
-  const outdated = checkVersion(status.supportedVersion, version);
-  if (outdated !== null) return conflict(`${address} ${outdated}; nothing was changed`);
+    return unavailable(
+      `${address} did not respond, or runs another major release of Quorate; nothing was changed`,
+    );
   return status.obstacle === null ? null : needsEmptyStore(address, status.obstacle);
 }
 

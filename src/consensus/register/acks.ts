@@ -8,7 +8,6 @@ import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { compareNumbers } from '../paxos/message.ts';
 import { type ClosedTime, type ClosedTimes, withClosedTime } from './closed-time.ts';
 import type { BatchNumber } from './state.ts';
-import { type ClusterVersion, OLDEST_VERSION } from './version.ts';
 
 export interface Ack {
   readonly origin: NodeId;
@@ -17,7 +16,7 @@ export interface Ack {
 
 /**
  * What a node stores with every flush and sends ahead of every message: the highest ack number that it has seen from each
- * origin, what it knows about purged entries, the closed time and the cluster version. None of them ever decreases.
+ * origin, what it knows about purged entries, and the closed time. None of them ever decreases.
  */
 export interface Acks {
   /** At most one per origin. */
@@ -27,11 +26,10 @@ export interface Acks {
   /** The highest entry floor of any record that was purged. */
   readonly floor: VoteId | null;
   readonly closed: ClosedTimes;
-  readonly version: ClusterVersion;
 }
 
 /** Adds nothing when it is merged. */
-export const NO_ACKS: Acks = { origins: [], horizon: 0, floor: null, closed: [], version: OLDEST_VERSION };
+export const NO_ACKS: Acks = { origins: [], horizon: 0, floor: null, closed: [] };
 
 export function ackOf({ origins }: Acks, origin: NodeId): BatchNumber | null {
   for (const ack of origins) if (ack.origin === origin) return ack.number;
@@ -40,11 +38,11 @@ export function ackOf({ origins }: Acks, origin: NodeId): BatchNumber | null {
 
 /** Returns `acks` itself unless `ack` is higher than the one it has. Other origins keep their position and identity. */
 export function withAck(acks: Acks, ack: Ack): Acks {
-  const { origins, horizon, floor, closed, version } = acks;
+  const { origins, horizon, floor, closed } = acks;
   const at = origins.findIndex(({ origin }) => origin === ack.origin);
-  if (at < 0) return { origins: [...origins, ack], horizon, floor, closed, version };
+  if (at < 0) return { origins: [...origins, ack], horizon, floor, closed };
   const isHigher = compareNumbers(ack.number, present(origins[at], 'an ack').number) > 0;
-  return isHigher ? { origins: origins.with(at, ack), horizon, floor, closed, version } : acks;
+  return isHigher ? { origins: origins.with(at, ack), horizon, floor, closed } : acks;
 }
 
 export function withHorizon(acks: Acks, horizon: number): Acks {
@@ -60,13 +58,9 @@ export function withClosed(acks: Acks, added: ClosedTime): Acks {
   return closed === acks.closed ? acks : { ...acks, closed };
 }
 
-export function withVersion(acks: Acks, version: ClusterVersion): Acks {
-  return version > acks.version ? { ...acks, version } : acks;
-}
-
 /** Returns `acks` itself if `received` adds nothing. */
 export function mergeAcks(acks: Acks, received: Acks): Acks {
-  const { origins, horizon, floor, closed, version } = received;
+  const { origins, horizon, floor, closed } = received;
   const merged = closed.reduce(withClosed, origins.reduce(withAck, acks));
-  return withVersion(withFloor(withHorizon(merged, horizon), floor), version);
+  return withFloor(withHorizon(merged, horizon), floor);
 }

@@ -15,7 +15,6 @@ import type { LocalReplica, OriginContext } from './delivery.ts';
 import type { NodeCodec } from './node-id.ts';
 import { type Entry, evicted, restamped } from './recent-entries.ts';
 import { counts, type Types } from './state.ts';
-import type { ClusterVersion } from './version.ts';
 import { newVote, type StateFormat } from './vote.ts';
 
 /**
@@ -126,8 +125,6 @@ export interface StoredEntries {
   readonly evictionPoint: VoteId | null;
   /** Whether the node has as many rows as it may have. */
   readonly isFull: boolean;
-  /** The cluster version, which decides the formats that the new state may use. */
-  readonly version: ClusterVersion;
   /** Overrides the machine's budget for recent entries. */
   readonly maxRecentBytes?: number | undefined;
   /** Passes `event` to the node's log. The vote that caused it may never be chosen. */

@@ -220,7 +220,7 @@ export interface Totals {
   /** The number of entries, and the highest stamp that was ever written. */
   readonly entries: number;
   readonly highestStamp: VoteId | null;
-  /** How many of the entries don't count as keys. It is omitted if there are none, as is always the case in the format of 2.0. */
+  /** How many of the entries don't count as keys. It is omitted if there are none. */
   readonly uncounted?: number;
 }
 

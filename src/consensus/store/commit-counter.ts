@@ -14,6 +14,7 @@ const BYTES = 6;
 
 export class CommitCounter {
   readonly #location: TableLocation;
+  readonly #root: RootDatabase;
   readonly #meta: VerifiedRecords;
   #known = 0;
   #isVerified = false;
@@ -21,12 +22,19 @@ export class CommitCounter {
   /** The record is in the table `meta`. */
   constructor(location: Omit<TableLocation, 'name'>, root: RootDatabase, options?: TableOptions) {
     this.#location = { ...location, name: 'meta' };
+    this.#root = root;
     this.#meta = new VerifiedRecords(this.#location, root, options);
   }
 
   /** The file has at least this many commits. */
   get known(): number {
     return this.#known;
+  }
+
+  /** Call this at startup. It makes the count positive, so that a file in which no table can be found has gone back too. */
+  begin(): void {
+    this.verify();
+    if (this.#known === 0) this.committed(this.#root.transactionSync(() => this.increment()));
   }
 
   /** Notes a transaction that has committed. Later reads must see it. */

@@ -12,9 +12,10 @@ import type { StateMachine } from '../register/machine.ts';
 import type { NodeRecord } from './codec.ts';
 import { Contents } from './contents.ts';
 import { LEAVES_AT_STARTUP, LEAVES_AT_STARTUP_MS, verifyDataFile } from './data-file.ts';
-import { type Database, type DatabaseOptions, openDatabase } from './database.ts';
+import { openDatabase, openWithSpaceCheck } from './database.ts';
 import { assertFreeSpace, freeBytes } from './directory.ts';
 import { DamageError, StoreError, withoutManifest } from './errors.ts';
+import { STORE_FORMAT } from './format.ts';
 import { freeListDamage } from './free-list.ts';
 import {
   FIRST_GENERATION,
@@ -29,9 +30,9 @@ import {
 } from './journal.ts';
 import type { OnDamage } from './lmdb-format.ts';
 import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
+import { migrate } from './migrations.ts';
 import { MIN_ROWS_PER_TRANSACTION } from './space.ts';
 import type { Durability } from './store.ts';
-import { buildWitnesses, hasWitnesses } from './witnesses.ts';
 
 export interface OpenedStore {
   readonly contents: Contents;
@@ -68,12 +69,11 @@ export async function openDataDirectory(
   const damage = freeListDamage(file, verifyDataFile(file, { maxLeaves: LEAVES_AT_STARTUP, deadline }));
   if (damage !== null) throw damage;
   endPhase('verify');
-  const isWitnessed = hasWitnesses(manifest.format, before);
-  const witnesses = isWitnessed ? 'required' : 'created';
-  const database = await openWithSpaceCheck(file, durability, { onDamage, witnesses });
+  await migrate(file, manifest, onDamage, endPhase);
+  const database = await openWithSpaceCheck(file, durability, { onDamage });
   let journal: Journal | null = null;
   try {
-    if (!isWitnessed) await buildWitnesses(file, database);
+    database.commits.begin();
     const location = { directory, identity, durability, bytes: journalBytes };
     const contents = new Contents(database, machine);
     const generation = firstGeneration(file, contents, identity);
@@ -95,7 +95,7 @@ export async function openDataDirectory(
     const last = contents.node() as NodeRecord;
     // After a power failure, the journal may lack the latest incarnation, so the one in the manifest is considered too.
     const node = { ...last, incarnation: Math.max(last.incarnation, before.incarnation) + 1 };
-    const identification = { ...before, incarnation: node.incarnation, hasWitnesses: true };
+    const identification = { ...before, incarnation: node.incarnation };
     await manifest.write(identification);
     const transaction = contents.prepare({ counters: [], allPending: [], shared: null }, node);
     await journal.append(transaction.bytes);
@@ -160,6 +160,8 @@ async function create(
   const predecessor = manifest.read()?.predecessor;
   const identification = { identity, incarnation: 0, rejection: null, ...(predecessor && { predecessor }) };
   await manifest.write({ ...identification, state: 'creating' });
+  // An earlier release may have begun this store.
+  await manifest.raiseFormat(STORE_FORMAT);
   await rm(file, { force: true });
   await rm(`${file}-lock`, { force: true });
   const database = await openWithSpaceCheck(file, 'disk');
@@ -175,16 +177,6 @@ async function create(
   const ready = { ...identification, state: 'ready' } as const;
   await manifest.write(ready);
   return ready;
-}
-
-/** A new store has no lock file yet, and needs space for its first pages. See preflight.ts. */
-async function openWithSpaceCheck(
-  file: string,
-  durability: Durability,
-  options?: DatabaseOptions,
-): Promise<Database> {
-  if (!existsSync(`${file}-lock`)) await assertFreeSpace(dirname(file));
-  return openDatabase(file, durability, options);
 }
 
 /** Rejects if the file system of `directory` cannot hold a store. Leaves no files behind. */

@@ -3,9 +3,11 @@
  * valid commits and damage the file. See "The version of lmdb-js" in docs/internals/decisions.md.
  */
 import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../../base/runtime/ulimit.ts';
 import { CommitCounter } from './commit-counter.ts';
+import { assertFreeSpace } from './directory.ts';
 import { DueIndex } from './due-index.ts';
 import { DamageError, StoreError } from './errors.ts';
 import type { OnDamage } from './lmdb-format.ts';
@@ -96,4 +98,14 @@ export function openDatabase(
       throw new DamageError(`${file}: LMDB cannot open it: ${cause.message}`);
     throw new StoreError(`${file}: LMDB cannot open it`, { cause });
   }
+}
+
+/** A new store has no lock file yet, and needs space for its first pages. See preflight.ts. */
+export async function openWithSpaceCheck(
+  file: string,
+  durability: Durability,
+  options?: DatabaseOptions,
+): Promise<Database> {
+  if (!existsSync(`${file}-lock`)) await assertFreeSpace(dirname(file));
+  return openDatabase(file, durability, options);
 }

@@ -417,7 +417,6 @@ class LmdbStore implements ScrubbedStore {
     while (this.#progress < 1 && this.#fill >= THROTTLED_FILL + (1 - THROTTLED_FILL) * this.#progress)
       await Promise.race([this.#progressed.promise, this.#checkpointing]);
     if (this.#rotating !== null) await this.#rotating;
-    if (shared !== null) this.#manifest.raiseFormat(shared.acks.version);
     const { identity, incarnation } = this;
     const transaction = this.#contents.prepare(write, membership && { identity, incarnation, membership });
     const began = performance.now();

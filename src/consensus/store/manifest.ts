@@ -16,15 +16,9 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import * as z from 'zod';
-import {
-  type ClusterVersion,
-  LATEST_VERSION,
-  MIGRATION_ADVICE,
-  OLDEST_VERSION,
-  VERSION_2_1,
-} from '../register/version.ts';
 import { syncDirectory } from './directory.ts';
-import { isDamage, NoStoreError, StoreError, StoreInUseError, UnsupportedFormatError } from './errors.ts';
+import { isDamage, NoStoreError, StoreError, StoreInUseError } from './errors.ts';
+import { assertSupported, STORE_FORMAT } from './format.ts';
 
 export const MANIFEST_FILE = 'quorate.sqlite';
 
@@ -44,8 +38,6 @@ const schema = z.object({
   predecessor: z
     .object({ id: z.uuid(), directory: z.string(), drainedAt: z.int().min(0).nullable() })
     .optional(),
-  /** Set once the witnesses are built. Below the format of 2.1, that may be out of date (see witnesses.ts). */
-  hasWitnesses: z.boolean().optional(),
 });
 
 export type Identification = z.infer<typeof schema>;
@@ -68,7 +60,6 @@ export class Manifest {
   readonly #file: string;
   readonly #database: DatabaseSync;
   readonly #inode: bigint;
-  #raisedTo = OLDEST_VERSION;
   #mark: Pick<Identification, 'damage' | 'isDoubtful'> = { damage: undefined, isDoubtful: undefined };
 
   /**
@@ -100,37 +91,31 @@ export class Manifest {
     }
   }
 
-  /** The directory's store format, which is its cluster version, or 0 if there is no store yet. */
+  /** The directory's store format (see format.ts), or 0 if there is no store yet. */
   get format(): number {
     return Number(this.#database.prepare('PRAGMA user_version').get()?.user_version);
   }
 
-  /**
-   * Keeps the releases that lack `version` out of the directory. Call it before storing anything at that cluster version. Until
-   * then, a node can go back to the previous release.
-   */
-  raiseFormat(version: ClusterVersion): void {
-    if (version <= this.#raisedTo) return;
-    if (version > this.format) this.#database.exec(`PRAGMA user_version = ${version}`);
-    this.#raisedTo = version;
+  /** Durably records that a migration is complete. From then on, the releases that lack `format` refuse the directory. */
+  async raiseFormat(format: number): Promise<void> {
+    try {
+      this.#database.exec(`PRAGMA user_version = ${format}`);
+      await syncDirectory(this.#directory);
+    } catch (cause) {
+      throw new StoreError(`${this.#file}: cannot be written`, { cause });
+    }
   }
 
   /** Null if there is no store yet. */
   read(): Identification | null {
-    let format: number;
-    let found: unknown;
-    try {
-      ({ format } = this);
-      if (format === 0) return null;
-      const isKnown = isSupported(format);
-      const row = isKnown ? this.#database.prepare('SELECT identification FROM store').get() : null;
-      found = JSON.parse(String(row?.identification ?? null));
-    } catch (cause) {
-      throw new StoreError(`${this.#file}: cannot be read`, { cause });
-    }
-    if (!isSupported(format)) {
-      throw unsupportedFormat(this.#directory, format);
-    }
+    const format = this.#query(() => this.format);
+    if (format === 0) return null;
+    assertSupported(this.#directory, format);
+    const found: unknown = this.#query(() =>
+      JSON.parse(
+        String(this.#database.prepare('SELECT identification FROM store').get()?.identification ?? null),
+      ),
+    );
     const parsed = schema.safeParse(found);
     if (parsed.success) return parsed.data;
     const { error } = parsed;
@@ -138,13 +123,19 @@ export class Manifest {
     throw new StoreError(message, { cause: error });
   }
 
+  #query<T>(read: () => T): T {
+    try {
+      return read();
+    } catch (cause) {
+      throw new StoreError(`${this.#file}: cannot be read`, { cause });
+    }
+  }
+
   /** Atomic and durable: after a crash, the file has the old content or the new one. */
   async write(identification: Identification): Promise<void> {
-    // 2.0 would ignore the predecessor, and bootstrap an empty cluster from a posted node list.
-    const oldest = identification.predecessor === undefined ? OLDEST_VERSION : VERSION_2_1;
     try {
       this.#database.exec(
-        `BEGIN; DROP TABLE IF EXISTS store; ${TABLE}; PRAGMA user_version = ${Math.max(this.format, oldest)}`,
+        `BEGIN; DROP TABLE IF EXISTS store; ${TABLE}; PRAGMA user_version = ${this.format || STORE_FORMAT}`,
       );
       this.#database
         .prepare('INSERT INTO store VALUES (?)')
@@ -181,18 +172,6 @@ export class Manifest {
   release(): void {
     this.#database.close();
   }
-}
-
-function unsupportedFormat(directory: string, format: number): UnsupportedFormatError {
-  const reason =
-    format > LATEST_VERSION
-      ? `has store format ${format}, and this release supports up to ${LATEST_VERSION}. Start this node with the newer release that wrote it`
-      : `is from Quorate 1.x, and was left unchanged. To keep its data, ${MIGRATION_ADVICE}`;
-  return new UnsupportedFormatError(`${directory}: the data directory ${reason}`);
-}
-
-function isSupported(format: number): boolean {
-  return format >= OLDEST_VERSION && format <= LATEST_VERSION;
 }
 
 /** Loads node:sqlite without the experimental warning of Node.js 24, which operators cannot act on. */

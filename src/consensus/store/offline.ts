@@ -23,6 +23,7 @@ import {
   unlessDamaged,
   withoutManifest,
 } from './errors.ts';
+import { WITNESSED_FORMAT } from './format.ts';
 import { freeListDamage } from './free-list.ts';
 import { JOURNAL_BYTES, type JournalLocation, LOST_ENTRY, recover, tornEntry } from './journal.ts';
 import { damaged } from './lmdb-format.ts';
@@ -32,7 +33,6 @@ import { type Losses, salvage } from './salvage.ts';
 import { takeSnapshot } from './snapshot.ts';
 import { StaleCounters } from './stale-counters.ts';
 import type { Snapshot } from './store.ts';
-import { hasWitnesses } from './witnesses.ts';
 
 /** LMDB's lock file goes here if possible, so that a store on a full disk can still be read. */
 const TMPFS = '/dev/shm';
@@ -76,7 +76,7 @@ async function openReadOnly(machine: StateMachine, path: string, onDamage: OnDam
     const lockDirectory = await mkdtemp(join(parent, 'quorate-read-'));
     opened.defer(() => rm(lockDirectory, { recursive: true }));
     await symlink(file, join(lockDirectory, DATA_FILE));
-    const isWitnessed = hasWitnesses(format, identification);
+    const isWitnessed = format >= WITNESSED_FORMAT;
     const database = openDatabase(file, 'process', {
       readOnlyLink: join(lockDirectory, DATA_FILE),
       witnesses: isWitnessed ? 'optional' : 'ignored',

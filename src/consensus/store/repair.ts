@@ -14,7 +14,6 @@ import { existsSync } from 'node:fs';
 import { lstat, mkdtemp, rename, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { StateMachine } from '../register/machine.ts';
-import { VERSION_2_1 } from '../register/version.ts';
 import { Contents } from './contents.ts';
 import { firstGeneration, restore } from './data-directory.ts';
 import { verifyDataFile } from './data-file.ts';
@@ -55,8 +54,6 @@ async function setAside(directory: string, damage: Error): Promise<void> {
   // The lock keeps a second process from opening the store while it moves.
   const manifest = new Manifest(directory);
   try {
-    // Before that format, a node can go back to 2.0, whose empty store would accept a posted node list.
-    if (manifest.format < VERSION_2_1) throw refusal(damage, 'the cluster version is still 2.0');
     const found = manifest.read();
     if (found?.damage === undefined) manifest.markDamaged(damage);
     const obstacle = found?.rejection ? 'the cluster has rejected this store' : await obstacleTo(directory);
@@ -119,7 +116,7 @@ function replaceableIn(kept: string): Identification | null {
   try {
     manifest = new Manifest(kept, true);
     const found = manifest.read();
-    return manifest.format >= VERSION_2_1 && found?.rejection === null ? found : null;
+    return found?.rejection === null ? found : null;
   } catch (error) {
     if (error instanceof StoreInUseError || !(error instanceof StoreError)) throw error;
     return null;

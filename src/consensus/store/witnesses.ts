@@ -1,13 +1,12 @@
 /**
- * Builds the witnesses (see verified-records.ts) of a store that 2.0 may have written. That release ignores them, so they are behind
- * after it has run, even if it crashed before it changed the manifest. Only the store format of 2.1 keeps it out.
+ * The migration that builds the witnesses (see verified-records.ts) of a store of 2.0. The store may have some already, from an
+ * interrupted attempt or from a start of 2.1. They are behind if 2.0 has run since, so a difference is not damage.
  */
 import { dirname } from 'node:path';
-import { VERSION_2_1 } from '../register/version.ts';
-import type { Database } from './database.ts';
+import { type Database, openWithSpaceCheck } from './database.ts';
 import { freeBytes } from './directory.ts';
 import { FullDiskError } from './errors.ts';
-import type { Identification } from './manifest.ts';
+import type { OnDamage } from './lmdb-format.ts';
 import { pagesOf } from './space.ts';
 import type { VerifiedRecords } from './verified-records.ts';
 
@@ -16,14 +15,14 @@ const WITNESSES_PER_TRANSACTION = 16_384;
 /** What a witness takes besides its key, and a factor for branch pages and the unused ends of leaves. */
 const WITNESS = { bytes: 16, overhead: 1.25 };
 
-/** Whether a difference between a record and its witness is damage. */
-export function hasWitnesses(format: number, identification: Identification): boolean {
-  return format >= VERSION_2_1 && identification.hasWitnesses === true;
+export async function addWitnesses(file: string, onDamage: OnDamage): Promise<void> {
+  const database = await openWithSpaceCheck(file, 'disk', { onDamage, witnesses: 'created' });
+  await buildWitnesses(file, database).finally(() => database.root.close());
 }
 
 /** Replaces the witnesses of each table that they don't match. It blocks, so it is only for startup, and it can be interrupted. */
-export async function buildWitnesses(file: string, database: Database): Promise<void> {
-  const { root, commits, tables } = database;
+async function buildWitnesses(file: string, database: Database): Promise<void> {
+  const { root, tables } = database;
   const outdated = tables.filter((table) => !table.matchesWitnesses());
   for (const { witnesses } of outdated) witnesses?.clearSync();
   if (outdated.length > 0) await assertSpace(file, database, outdated);
@@ -32,9 +31,6 @@ export async function buildWitnesses(file: string, database: Database): Promise<
       root.transactionSync(() => {
         for (const key of keys) table.witnesses?.putSync(key, table.database.get(key) as Buffer);
       });
-  // From now on, a file in which no table can be found has gone back too.
-  commits.verify();
-  if (commits.known === 0) commits.committed(root.transactionSync(() => commits.increment()));
 }
 
 async function assertSpace(

@@ -23,7 +23,6 @@ import {
   voteId,
 } from '../paxos/ballot.ts';
 import { majority, majorityAlive } from '../paxos/environment.ts';
-import { type ClusterVersion, VERSION_2_1 } from '../register/version.ts';
 import { type Candidate, Placement } from './placement.ts';
 import { Term } from './term.ts';
 
@@ -48,8 +47,6 @@ interface ElectionOptions {
   readonly engine: Engine;
   readonly clock: Pick<ClusterTime, 'hasFailed'>;
   readonly isDiskFull?: (() => boolean) | undefined;
-  /** The highest cluster version that a linked peer supports. */
-  readonly supportedBy: (node: NodeId) => ClusterVersion;
   readonly priority?: number | undefined;
   /** The maximum number of records to examine per page. */
   readonly pageSize?: number | undefined;
@@ -130,7 +127,7 @@ export class Election {
     this.heartbeats.delete(node);
     this.#review();
     this.term?.linkUp(node);
-    this.#send(node, this.#heartbeat);
+    this.#engine.send(node, this.#heartbeat);
   }
 
   linkDown(node: NodeId): void {
@@ -303,15 +300,7 @@ export class Election {
     this.#wasInFullMinority = this.isInFullMinority;
     this.#reported = this.#sent.commitPoint;
     for (const node of new Set([...nodes, ...leavers, ...before]))
-      if (node !== self && this.#engine.environment.isLinked(node)) this.#send(node, this.#sent);
-  }
-
-  /** Release 2.0 rejects new rows as soon as any peer is full, so it only hears of a full disk that leaves no majority. */
-  #send(node: NodeId, heartbeat: Heartbeat): void {
-    if (this.isInFullMinority && this.#options.supportedBy(node) < VERSION_2_1) {
-      const { isDiskFull: _, ...rest } = heartbeat;
-      this.#engine.send(node, rest);
-    } else this.#engine.send(node, heartbeat);
+      if (node !== self && this.#engine.environment.isLinked(node)) this.#engine.send(node, this.#sent);
   }
 
   get #canLead(): boolean {

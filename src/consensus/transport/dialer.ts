@@ -17,11 +17,13 @@ import {
   HELLO_HEADER,
   type Hello,
   hello,
+  isOtherProtocol,
   LINK_PATH,
   LINK_PROTOCOL,
   type LinkRejection,
   type LinkSettings,
   MAX_REASON_LENGTH,
+  OTHER_PROTOCOL,
   PADDING,
   type PeerRegistry,
 } from './hello.ts';
@@ -220,6 +222,7 @@ class DialAttempt {
       // A rejection can carry a hello too, which may reveal that the peer remembers a different store at this address.
       const theirs = decodeHello(headers[HELLO_HEADER]);
       if (!this.#isSettled && !('reason' in theirs)) this.#check(theirs);
+      if (!this.#isSettled && isOtherProtocol(status, headers[HELLO_HEADER])) this.#fail(OTHER_PROTOCOL);
       if (!this.#isSettled) readReason(request, (reason) => this.#fail({ status, reason }));
     });
     return request;

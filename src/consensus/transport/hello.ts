@@ -8,16 +8,13 @@ import type { Address } from '../cluster/configuration.ts';
 import type { Instance, NodeInstance, RememberedInstance } from '../cluster/instance.ts';
 import { addressSchema, idSchema } from '../codec/configuration.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import {
-  type ClusterVersion,
-  LATEST_VERSION,
-  MIGRATION_ADVICE,
-  OLDEST_VERSION,
-} from '../register/version.ts';
 import { FULL_PACKET_BYTES } from './prober.ts';
 
-/** The oldest and newest cluster version that this node supports. Two nodes connect only if their ranges overlap. */
-export const PROTOCOLS = [OLDEST_VERSION, LATEST_VERSION] as const;
+/**
+ * The number of the protocol between nodes, which covers their messages and the rules by which they apply operations. It changes
+ * only in a major release. Nodes with different numbers treat each other as unreachable.
+ */
+export const PEER_PROTOCOL = 19;
 
 export const LINK_PATH = '/peer/link';
 /** The value of the Upgrade header in a link request. */
@@ -52,8 +49,6 @@ export interface Hello extends Instance {
    * store.
    */
   readonly known: RememberedInstance | null;
-  /** The highest cluster version that both the sender and this node support. It is sent as a range of protocols. */
-  readonly supportedVersion: ClusterVersion;
   /** Whether the sender's configuration lists the receiver's address as a voter, rather than as a removed node. */
   readonly isToVoter?: boolean | undefined;
   readonly attributes?: Attributes | undefined;
@@ -76,6 +71,18 @@ export interface LinkRejection {
   readonly status: number;
   /** One line for the operator. */
   readonly reason: string;
+}
+
+export const OTHER_PROTOCOL: LinkRejection = {
+  status: 409,
+  reason:
+    'the two nodes run major releases of Quorate that speak different peer protocols, so they cannot connect. ' +
+    'Finish upgrading all nodes: see "Upgrade to a major release" in docs/operations.md',
+};
+
+/** Every release refuses another protocol in the same way, with this status and without a hello of its own. */
+export function isOtherProtocol(status: number, theirHello: unknown): boolean {
+  return status === OTHER_PROTOCOL.status && theirHello === undefined;
 }
 
 /** A reason received from a peer is truncated to this many characters. One ends with a command, and names five hosts. */
@@ -145,16 +152,14 @@ export function hello(
     incarnation,
     boot,
     known,
-    supportedVersion: LATEST_VERSION,
     isToVoter,
     attributes,
   };
 }
 
 /** JSON is safe in an HTTP header here, because all fields are ASCII. */
-export function encodeHello({ supportedVersion, attributes, ...hello }: Hello): string {
-  const [oldest] = PROTOCOLS;
-  return JSON.stringify({ protocols: [oldest, supportedVersion], ...hello, ...attributes });
+export function encodeHello({ attributes, ...hello }: Hello): string {
+  return JSON.stringify({ protocols: [PEER_PROTOCOL, PEER_PROTOCOL], ...hello, ...attributes });
 }
 
 export function decodeHello(field: unknown): Hello | LinkRejection {
@@ -164,20 +169,12 @@ export function decodeHello(field: unknown): Hello | LinkRejection {
   } catch {
     return { status: 400, reason: `expected JSON in the header ${HELLO_HEADER}` };
   }
-  const range = versionSchema.safeParse(theirs);
+  const range = protocolSchema.safeParse(theirs);
   if (!range.success) return malformed(range.error);
-  const { protocols } = range.data;
-  const [oldest, latest] = PROTOCOLS;
-  if (protocols[1] < oldest || protocols[0] > latest) {
-    const [theirs, ours] = [protocols.join(' to '), PROTOCOLS.join(' to ')];
-    const advice =
-      protocols[1] < oldest ? MIGRATION_ADVICE : 'upgrade all nodes by one minor version at a time';
-    const reason = `the peer supports protocols ${theirs} and this node ${ours}, so they cannot share a cluster: ${advice}`;
-    return { status: 409, reason };
-  }
+  if (range.data.protocols.some((one) => one !== PEER_PROTOCOL)) return OTHER_PROTOCOL;
   const parsed = schema.safeParse(theirs);
   if (!parsed.success) return malformed(parsed.error);
-  const hello = { ...parsed.data, supportedVersion: Math.min(protocols[1], latest) };
+  const hello = parsed.data;
   const isAttribute = ([name]: [string, unknown]) =>
     name !== 'protocols' && !Object.hasOwn(schema.shape, name);
   const attributes = Object.entries(theirs as Attributes).filter(isAttribute);
@@ -186,8 +183,8 @@ export function decodeHello(field: unknown): Hello | LinkRejection {
 
 const natural = z.int().min(0);
 
-/** Every version must be able to read this part. */
-const versionSchema = z.object({ protocols: z.tuple([natural, natural]) });
+/** The lowest and the highest protocol of the sender. Every release must be able to read this part. */
+const protocolSchema = z.object({ protocols: z.tuple([natural, natural]) });
 
 export const instanceSchema = z.object({ identity: z.string(), incarnation: natural, boot: z.string() });
 

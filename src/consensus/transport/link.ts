@@ -229,5 +229,5 @@ function changedAcks(sent: Acks, acks: Acks): Acks | undefined {
   const floor = acks.floor === sent.floor ? null : acks.floor;
   const horizon = acks.horizon > sent.horizon ? acks.horizon : 0;
   const closed = acks.closed === sent.closed ? NO_ACKS.closed : acks.closed;
-  return { origins, horizon, floor, closed, version: acks.version };
+  return { origins, horizon, floor, closed };
 }

@@ -24,10 +24,12 @@ import {
   type Hello,
   type HelloResult,
   hello,
+  isOtherProtocol,
   LINK_PATH,
   LINK_PROTOCOL,
   type LinkSettings,
   MAX_REASON_LENGTH,
+  OTHER_PROTOCOL,
   TOO_EARLY,
   UNCONFIGURED,
 } from './hello.ts';
@@ -288,6 +290,7 @@ export class Links implements Transport {
     const response = await this.requestPeer(peer, HELLO_PATH, { hello: ours });
     if (response === null) return null;
     const { status, body } = response;
+    if (isOtherProtocol(status, response.hello)) return OTHER_PROTOCOL;
     const theirs = decodeHello(response.hello);
     // A node without a configuration responds without a hello.
     const isMember = !('reason' in theirs) && theirs.from === peer;

@@ -19,7 +19,6 @@ import {
   tryParseJson,
 } from '../codec/configuration.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import { OLDEST_VERSION } from '../register/version.ts';
 import type { LinkAcceptor } from './accept.ts';
 import { AwakeTimer } from './awake-timer.ts';
 import {
@@ -31,19 +30,20 @@ import {
   LINK_PATH,
   LINK_PROTOCOL,
   type LinkRejection,
+  PEER_PROTOCOL,
   TOO_EARLY,
 } from './hello.ts';
 import type { RequestPeer } from './peer-client.ts';
 
-/** Bytes in a POST /peer/invitation body: enough for about 20,000 node IDs. */
+/** Bytes in the body of an invitation: enough for about 20,000 node IDs. */
 export const MAX_INVITATION_BODY = 1_048_576;
 
 export const HELLO_PATH = '/peer/hello';
 export const NONCE_PATH = '/peer/nonce';
 export const ID_PATH = '/peer/id';
-/** Quorate 1.x has another path, so that neither version can configure a node of the other. */
-export const INVITATION_PATH = '/peer/invitation';
-const QUERY_PATH = '/peer/query';
+/** These requests carry no hello, so their paths keep a node of another protocol from changing anything. */
+export const INVITATION_PATH = `/peer/${PEER_PROTOCOL}/invitation`;
+export const QUERY_PATH = `/peer/${PEER_PROTOCOL}/query`;
 
 /** The cluster's state, offered to a node that lacks it. `address` is where the sender reached that node. */
 export interface Invitation extends ClusterState {
@@ -66,7 +66,6 @@ export const querySchema = z.discriminatedUnion('type', [
   z.object({
     type: z.literal('joinStatus'),
     reservedBy: addressSchema.nullable(),
-    supportedVersion: z.int().min(OLDEST_VERSION),
   }),
   /** Is the receiver linked to another process of node `id`? With `isLinked`, it must stop accepting earlier ones. */
   z.object({ type: z.literal('cloneCheck'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
@@ -83,7 +82,6 @@ export const joinStatusSchema = z.object({
   isOldCopy: z.boolean(),
   /** 0 if the node is not in a cluster. */
   epoch: z.int().min(0),
-  supportedVersion: z.int().min(0).default(0),
   /** Set while the store `id` waits to replace the damaged store `predecessor`. See `Predecessor` and `RepairCheck`. */
   replacement: z
     .object({

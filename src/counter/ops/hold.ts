@@ -1,5 +1,4 @@
 import { MAX_HOLD_TTL_MS, MAX_KEY_BYTES } from '../../base/limits.ts';
-import { VERSION_2_1 } from '../../consensus/register/version.ts';
 import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entries/entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../holds/hold-groups.ts';
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds/holds.ts';
@@ -147,12 +146,8 @@ function decline(result: Rejected, operation: PlaceHold, input: EntryInput): Ent
 }
 
 /** The time to which a replay counts down, or 0. The holds that are in the way may be gone by then, so their expiry is stored too. */
-function endOfWait(
-  { type, value, retryAt }: Rejected,
-  operation: PlaceHold,
-  { now, version }: EntryInput,
-): number {
-  if (type !== 'out of bounds' || version < VERSION_2_1) return retryAt ?? 0;
+function endOfWait({ type, value, retryAt }: Rejected, operation: PlaceHold, { now }: EntryInput): number {
+  if (type !== 'out of bounds') return retryAt ?? 0;
   const earliest = Math.min(retryAt ?? Infinity, releasedAt(operation.amount, operation, value, now));
   return earliest === Infinity ? 0 : earliest;
 }

@@ -2,7 +2,6 @@
  * How much space operations with a key may take in a state. A counter has one vote in flight at a time, so these budgets decide how
  * many calls a hot counter commits per round trip (docs/internals/state-machine.md, "Hot counters").
  */
-import { type ClusterVersion, VERSION_2_1 } from '../../consensus/register/version.ts';
 
 /** All sizes are in bytes. */
 export interface Budgets {
@@ -15,13 +14,4 @@ export interface Budgets {
 }
 
 /** The budgets only help together: whichever is the smallest limits the vote. */
-function scaledBy(factor: number): Budgets {
-  return { batchVerdicts: 3_000 * factor, verdicts: 8_000 * factor, recentEntries: 11_600 * factor };
-}
-
-export const BUDGETS = scaledBy(4);
-const BUDGETS_OF_2_0 = scaledBy(1);
-
-export function budgetsAt(version: ClusterVersion): Budgets {
-  return version >= VERSION_2_1 ? BUDGETS : BUDGETS_OF_2_0;
-}
+export const BUDGETS: Budgets = { batchVerdicts: 12_000, verdicts: 32_000, recentEntries: 46_400 };

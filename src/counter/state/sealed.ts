@@ -9,7 +9,7 @@ import { heldIn } from '../holds/hold-groups.ts';
 import { droppedAt, finalAt, forgottenAt, isClosedPeriod, type Meter } from '../limits/meters.ts';
 import { decodeValue, encodeMetadata, NOTHING, type Value } from '../value.ts';
 
-/** Sealed periods that the state has itself: before cluster version 2.1, or after its history entry was loaded. */
+/** Sealed periods that the state has itself: as 2.0 stored them, or after its history entry was loaded. */
 export interface InlinePeriods {
   /** When the first of them is dropped, as Unix time in milliseconds. */
   readonly dueAt: number;

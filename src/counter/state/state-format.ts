@@ -35,7 +35,7 @@ const HAS_ASSIGNMENT = ONE_RECORD * (MAX_RECORDS + 1);
 /** Added to the head. */
 const HAS_ERA = 2 * HAS_ASSIGNMENT;
 const HAS_SEALED = 2 * HAS_ERA;
-/** Added instead of HAS_SEALED if the periods are in the history entry. It requires cluster version 2.1. */
+/** Added instead of HAS_SEALED if the periods are in the history entry. */
 const HAS_REFERENCE = 2 * HAS_SEALED;
 /** In a tag, this has no other meaning without HAS_TOTAL_BEFORE. */
 const IS_SKIPPED = HAS_METADATA_BEFORE;

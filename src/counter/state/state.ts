@@ -17,7 +17,6 @@ import {
   type Origins,
   type SumBatch,
 } from '../../consensus/register/state.ts';
-import { VERSION_2_1 } from '../../consensus/register/version.ts';
 import { lacksLine } from '../accounts/account.ts';
 import { keptUntil, NO_EXPIRY } from '../accounts/credits.ts';
 import type { Authored } from '../entries/change.ts';
@@ -60,7 +59,7 @@ import {
   visibleValue,
   withEndsUntil,
 } from '../value.ts';
-import { budgetsAt } from './budgets.ts';
+import { BUDGETS } from './budgets.ts';
 import {
   HISTORY_ID,
   MAX_HISTORY_BYTES,
@@ -170,7 +169,6 @@ export function apply(state: CounterState, command: Command, context: ApplyConte
 
 /** A new version of the history entry must follow the latest one, so the proposer has to know that. */
 function mayWriteHistory({ entries }: CounterState, { stored }: ApplyContext): boolean {
-  if (stored.version < VERSION_2_1) return false;
   return hasAllRows(entries, stored) || recentEntry(entries, HISTORY_ID) !== null;
 }
 
@@ -189,10 +187,7 @@ function applyToAllPeriods(state: CounterState, command: Command, context: Apply
   const record = command.type === 'ops' ? lastAppliedBatch(next, command.origin) : undefined;
   if (command.type === 'ops' && record?.isSkipped) return skipped(state, command, record.time);
   const { origins, entries, batches, assignment, era } = next;
-  const { meters, sealed } = sealOldPeriods(
-    next,
-    stored.version < VERSION_2_1 ? Infinity : MAX_HISTORY_BYTES,
-  );
+  const { meters, sealed } = sealOldPeriods(next, MAX_HISTORY_BYTES);
   if (sealed === undefined && !isReference(state.sealed)) return next;
   const kept = mayWriteHistory(state, context)
     ? withHistoryStored(entries, sealed, deadAt(next), recentEntry(entries, HISTORY_ID) ?? row(), context)
@@ -326,7 +321,7 @@ function applyOperations(state: CounterState, batch: OperationBatch, context: Ap
     initial.account && operations.some(isRefund) ? { ...summary, account: initial.account } : summary;
   const before = reportsTotal || !isTooLarge(replayed.total) ? replayed : masked(replayed);
   const applied = { origin, number, before, time, verdicts };
-  const batches = withBatch(state, applied, budgetsAt(context.stored.version).verdicts);
+  const batches = withBatch(state, applied, BUDGETS.verdicts);
   return stateOf(value, state.origins, entries, batches, assignment, eraOf(value, context));
 }
 
@@ -369,7 +364,7 @@ function applyKeys(
   let { assignment } = initial;
   // Only holds and grants use tags, and hashing the batch's identity would slow down every keyed add.
   let tag = batch.keyed.some(isEntryOperation) ? firstTagOf(batch) : 0;
-  const { batchVerdicts } = budgetsAt(context.stored.version);
+  const { batchVerdicts } = BUDGETS;
   verdictWriter.begin();
   for (const operation of batch.keyed) {
     if (verdictWriter.bytes >= batchVerdicts || (isStale && operation.key.sequence === null)) break;

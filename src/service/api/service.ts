@@ -7,7 +7,6 @@ import type {
   MemberReport,
   Readiness,
 } from '../../consensus/membership/results.ts';
-import type { ClusterVersion } from '../../consensus/register/version.ts';
 import type { Assignment, Policy } from '../../counter/limits/policy.ts';
 import type { Add } from '../../counter/ops/add.ts';
 import type { Policies } from '../../counter/policy/policies.ts';
@@ -113,8 +112,6 @@ export interface NodeService {
    * most clocks have jumped ahead and back, and sequences that are stamped with `now` would then be rejected as too old.
    */
   readonly keyTime: number;
-  /** The cluster version, as far as this node knows. Requests must not use the formats of a later one. */
-  readonly clusterVersion: ClusterVersion;
   /** For how many milliseconds idempotency keys and holds are remembered. A request may ask for less. */
   readonly keyRetention: number;
   /** See `Core.farthest`. */

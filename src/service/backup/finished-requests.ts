@@ -26,7 +26,7 @@ export class FinishedRequests {
   readonly #entries = new Map<string, Entry>();
 
   constructor(snapshot: Snapshot, stateOf: (counter: string) => CounterState) {
-    const { horizon, closed, version } = snapshot.shared.acks;
+    const { horizon, closed } = snapshot.shared.acks;
     const get = (counter: string, id: string) => {
       const key = entryKey({ counter, id });
       return this.#entries.get(key) ?? recentEntry(stateOf(counter).entries, id) ?? snapshot.entry(key);
@@ -39,7 +39,6 @@ export class FinishedRequests {
       isFull: false,
       horizon,
       closed,
-      version,
       get,
     };
   }

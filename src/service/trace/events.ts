@@ -24,7 +24,6 @@ import type { Ballot, NodeId, Vote, VoteId } from '../../consensus/paxos/ballot.
 import type { Ack, Acks } from '../../consensus/register/acks.ts';
 import type { EntryRow } from '../../consensus/register/recent-entries.ts';
 import type { BatchNumber, State, SumBatch } from '../../consensus/register/state.ts';
-import type { ClusterVersion } from '../../consensus/register/version.ts';
 import type { CounterRegister, Pending, SharedState } from '../../consensus/store/store.ts';
 import type { KeyError } from '../../counter/entries/keys.ts';
 import { stateIn } from '../../counter/machine.ts';
@@ -104,7 +103,6 @@ export interface AcksText {
   readonly horizon: number;
   /** Each is an era and its closed time, as in `0 1767225600000`. */
   readonly closed: readonly string[];
-  readonly clusterVersion: ClusterVersion;
   /** The node's entry floor. */
   readonly floor: string | null;
 }
@@ -297,10 +295,10 @@ export function sharedText({ standing, commitPoint, purgePoint }: SharedState): 
   };
 }
 
-export function acksText({ horizon, floor, closed, version }: Acks, origins: readonly Ack[]): AcksText {
+export function acksText({ horizon, floor, closed }: Acks, origins: readonly Ack[]): AcksText {
   const acks = origins.map(({ origin, number }) => `${origin} ${numberText(number)}`);
   const times = closed.map(({ era, time }) => `${era} ${time}`);
-  return { acks, horizon, closed: times, clusterVersion: version, floor: nullable(floor, idText) };
+  return { acks, horizon, closed: times, floor: nullable(floor, idText) };
 }
 
 export function rowText({ id, stamp, expiresAt, content }: EntryRow): string {

@@ -7,7 +7,6 @@ import { type Acks, NO_ACKS } from '../../consensus/register/acks.ts';
 import type { CounterEffect } from '../../consensus/register/counter.ts';
 import type { EntryRow, RecentEntries } from '../../consensus/register/recent-entries.ts';
 import { ID_LENGTH } from '../../consensus/register/recent-entries.ts';
-import { LATEST_VERSION } from '../../consensus/register/version.ts';
 import {
   type Chosen,
   type CounterRegister,
@@ -19,7 +18,7 @@ import {
   wrapStore,
 } from '../../consensus/store/store.ts';
 import type { OperationReply } from '../../counter/batching/operation-reply.ts';
-import { budgetsAt } from '../../counter/state/budgets.ts';
+import { BUDGETS } from '../../counter/state/budgets.ts';
 import type { Command } from '../../counter/state/state.ts';
 import {
   acksText,
@@ -378,7 +377,7 @@ export class TraceRecorder implements EngineTracer {
       stamps: runs.map(({ stamp }) => nullable(stamp, idText) ?? 'none'),
       lookups,
       isFull: rows?.isFull ?? false,
-      capacity: rows?.maxRecentBytes ?? budgetsAt(rows?.version ?? LATEST_VERSION).recentEntries,
+      capacity: rows?.maxRecentBytes ?? BUDGETS.recentEntries,
     };
   }
 

@@ -197,7 +197,7 @@ export class Machine {
       timings: () => timings,
       listener: {
         up: (peer, theirs) => {
-          this.core.linkUp(peer, theirs, theirs.initialAddress, theirs.supportedVersion);
+          this.core.linkUp(peer, theirs, theirs.initialAddress);
           this.host.proc?.clock?.peersChanged();
         },
         down: (peer) => {

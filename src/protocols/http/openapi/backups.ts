@@ -62,7 +62,7 @@ const importBody = {
             type: 'boolean',
             description:
               "Each entry is a counter's latest erase in the backup, or has the time 0 if there was none. It replaces a later " +
-              'erase, which uncovers the activity in between. This requires cluster version 2.1.',
+              'erase, which uncovers the activity in between.',
           },
           backup: {
             ...TEXT,

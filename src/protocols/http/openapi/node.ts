@@ -175,7 +175,6 @@ const TIMES_EXAMPLE = BOUNDS.map(() => 0);
 const STATUS = {
   node: '10.0.0.1',
   version: BUILD.release,
-  clusterVersion: '2.1',
   policies: null,
   policiesRejected: false,
   tokensRejected: false,
@@ -238,11 +237,6 @@ const status = {
             description: 'The node address, or null until the node is configured.',
           },
           version: TEXT,
-          clusterVersion: {
-            ...TEXT,
-            description:
-              'The version of the formats in use, which rises once every member supports a higher one.',
-          },
           policies: {
             type: ['string', 'null'],
             description: 'The digest of the policies in effect, or null without a policy file.',

@@ -13,7 +13,6 @@ import {
 import { quote } from '../../../base/observe/quote.ts';
 import { backupSchema } from '../../../consensus/codec/configuration.ts';
 import { RESTORING } from '../../../consensus/membership/results.ts';
-import { VERSION_2_1 } from '../../../consensus/register/version.ts';
 import { ERASED_ID } from '../../../counter/entries/activity.ts';
 import { tokenOf } from '../../../service/api/audit.ts';
 import type { Result } from '../../../service/api/execute.ts';
@@ -119,8 +118,6 @@ function parseImport(body: Buffer, service: NodeService): Import {
     entries.map(({ name, id }) => `${id} of ${name}`),
   );
   checkHorizon(request, service);
-  if (request.undoErase && service.clusterVersion < VERSION_2_1)
-    throw badRequest('undoErase: it requires cluster version 2.1; nothing was changed');
   return request;
 }
 

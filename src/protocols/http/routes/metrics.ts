@@ -6,7 +6,6 @@ import { BUILD } from '../../../base/observe/build.ts';
 import type { Histogram, Labels, Metric } from '../../../base/observe/prometheus.ts';
 import { anonymousMemory, MEMORY } from '../../../base/runtime/memory.ts';
 import { maxDescriptors } from '../../../base/runtime/ulimit.ts';
-import { releaseOf } from '../../../consensus/register/version.ts';
 import type { ConfigReport, NodeService, NodeStats } from '../../../service/api/service.ts';
 import type {
   Metrics,
@@ -197,9 +196,6 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
       pending,
     ),
     ...peerMetrics(onePerAddress(nodes).filter(({ address }) => address !== service.self)),
-    gauge('quorate_cluster_version_info', 'Always 1, labeled with the cluster version.', [
-      [{ version: releaseOf(service.clusterVersion) }, 1],
-    ]),
     gauge('quorate_policies_info', 'Always 1, labeled with the digest of the policies in effect, or none.', [
       [{ digest: service.policies?.digest ?? 'none' }, 1],
     ]),

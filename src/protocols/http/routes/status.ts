@@ -4,7 +4,6 @@ import { performance } from 'node:perf_hooks';
 import { BUILD } from '../../../base/observe/build.ts';
 import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../../../base/observe/prometheus.ts';
 import type { Readiness } from '../../../consensus/membership/results.ts';
-import { releaseOf } from '../../../consensus/register/version.ts';
 import type { Policy } from '../../../counter/limits/policy.ts';
 import type { NodeService } from '../../../service/api/service.ts';
 import { byCause, RECENT_FAILURES_MS } from '../../../service/statistics/failures.ts';
@@ -68,7 +67,6 @@ export function statusOf(
   return {
     node: service.self,
     version: BUILD.version,
-    clusterVersion: releaseOf(service.clusterVersion),
     policies: service.policies?.digest ?? null,
     // The reason is only logged, because it can quote prefixes that this token may not read.
     policiesRejected: service.isPolicyFileRejected,
