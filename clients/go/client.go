@@ -138,6 +138,8 @@ func New(config Config) (*Client, error) {
 		return nil, err
 	}
 	config.Nodes = nodes
+	// A token from a file may have its line break and its byte order mark.
+	config.Token = strings.Trim(config.Token, "\ufeff \t\r\n")
 	if !validToken.MatchString(config.Token) {
 		return nil, errors.New(`quorate: the token must be the output of "quorate tokens add", without whitespace`)
 	}

@@ -194,7 +194,7 @@ func TestInvalidArgumentsAreNotSent(t *testing.T) {
 	for _, err := range []error{badKey, badID, noCustomer} {
 		equal(t, "invalid-argument true", err.(*Error).Code, errors.Is(err, ErrNotCounted))
 	}
-	for _, config := range []Config{{}, {Nodes: []string{"127.0.0.1:7777"}}, {Nodes: []string{deadNode}, Token: "hunter2\n"}} {
+	for _, config := range []Config{{}, {Nodes: []string{"127.0.0.1:7777"}}, {Nodes: []string{deadNode}, Token: "hunter2\nb"}} {
 		if _, err := New(config); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("got %v for %v", err, config.Nodes)
 		}

@@ -13,7 +13,7 @@ for (const [what, options, message] of [
   ],
   ['an unsupported protocol', { nodes: ['ftp://a'] }, /^a node must be a URL/],
   ['a password in a URL', { nodes: ['http://me:secret@a'] }, /^a node must be a URL/],
-  ['a newline in the token', { nodes, token: 'quorate_a\n' }, /^token must be the output of/],
+  ['a newline within the token', { nodes, token: 'quorate_a\nb' }, /^token must be the output of/],
   ['a zero timeout', { nodes, timeout: 0 }, /^timeout must be 100 to 600000 milliseconds; got 0$/],
   ['a string as the timeout', { nodes, timeout: '2000' as never }, /^timeout must be .*; got "2000"$/],
   [
@@ -108,7 +108,7 @@ for (const [what, call, message] of [
   ['a negative amount without min', (q) => q.add('a', -1), /a negative amount requires a lower bound/],
   [
     'an invalid window',
-    (q) => q.add('a', 1, { max: 5, window: '1 hour' as string }),
+    (q) => q.add('a', 1, { max: 5, window: '1 month' as string }),
     /window must be a duration/,
   ],
 ] satisfies [string, (quorate: Quorate) => Promise<unknown>, RegExp][]) {

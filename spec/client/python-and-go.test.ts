@@ -178,7 +178,7 @@ needs(PYTHON !== null && hasGo)('both clients verify certificates, and send thei
         .output;
     t.regex(await outputWith({ QUORATE_TOKEN: token }), untrusted);
     t.regex(await outputWith({ QUORATE_TLS_CA: ca }), /token-needed/);
-    t.is(await outputWith({ QUORATE_TLS_CA: ca, QUORATE_TOKEN: token }), '8\n');
+    t.is(await outputWith({ QUORATE_TLS_CA: ca, QUORATE_TOKEN: `\ufeff${token}\r\n` }), '8\n');
     // As for the command, the CA makes an address without a scheme use TLS.
     t.regex(await outputWith({ QUORATE_TLS_CA: ca, QUORATE_NODES: secured.nodes[0]?.node }), /token-needed/);
     t.regex(await outputWith({ QUORATE_NODES: '', QUORATE_NODE: 'db1' }), /Rename it to QUORATE_NODES/);

@@ -4,6 +4,7 @@ import { LOG_LEVELS, type LogLevel } from '../base/observe/levels.ts';
 import { canonicalHost, type ListenAddress, parseNode } from '../consensus/cluster/addresses.ts';
 import type { Address } from '../consensus/cluster/configuration.ts';
 import { DAMAGED_SUFFIX } from '../consensus/store/directory.ts';
+import { countIn, millisecondsIn } from '../counter/policy/syntax.ts';
 
 /** The settings of one node. A flag overrides its environment variable, which overrides the default. */
 export interface Settings {
@@ -239,12 +240,6 @@ function parseId(text: string): string {
   throw new InvalidArgumentError('Expected 1 to 64 letters, digits, "-" or "_", such as 1.');
 }
 
-/** NaN unless `text` is a duration, such as `500ms`. */
-function millisecondsIn(text: string): number {
-  const [, digits, unit] = /^(\d{1,6})(ms|s|m|h|d)$/.exec(text) ?? [];
-  return Number(digits) * MS_PER_UNIT[unit as keyof typeof MS_PER_UNIT];
-}
-
 /** Returns a parser for durations from `min` to `max`. Its result is in milliseconds. */
 function durationWithin(min: string, max: string, examples: string) {
   return (text: string): number => {
@@ -327,8 +322,8 @@ export function parseOutput(what: string) {
 /** Returns a parser for integers from 1 to `max`. */
 export function parseCount(max: number, min = 1) {
   return (text: string): number => {
-    const count = Number(text);
-    if (/^\d{1,16}$/.test(text) && count >= min && count <= max) return count;
+    const count = countIn(text);
+    if (count >= min && count <= max) return count;
     throw new InvalidArgumentError(`Expected a number from ${min} to ${max}.`);
   };
 }

@@ -274,7 +274,7 @@ export function retentionHeaders(retention: Duration | undefined): Record<string
   const text = durationOf(retention);
   if (text === undefined) return {};
   // An invalid header value would make `fetch` fail for every node, which would look like an outage.
-  if (!/^[0-9]+[a-z]+$/.test(text))
+  if (!/^[0-9][0-9,_]* ?[a-z]+$/i.test(text))
     throw invalid(`retention must be a duration such as '10m'; got ${show(retention)}`);
   return { 'Idempotency-TTL': text };
 }

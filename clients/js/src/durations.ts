@@ -21,3 +21,18 @@ export type CalendarUnit = 'hour' | 'day' | 'week' | 'month' | 'year';
 
 /** A number of milliseconds, or a string such as `500ms`, `60s`, `5m`, `1h` or `1d`. */
 export type Duration<S extends string = string> = number | Checked<S, DurationLiteral>;
+
+const MS_BY_INITIAL: Readonly<Record<string, number>> = {
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+  w: 604_800_000,
+};
+
+/** A node has validated the duration, so the start of its unit is enough. */
+export function millisecondsOf(duration: Duration): number {
+  if (typeof duration === 'number') return duration;
+  const initial = /ms|milli|[smhdw]/.exec(duration.toLowerCase())?.[0] ?? '';
+  return Number(duration.replace(/\D/g, '')) * (MS_BY_INITIAL[initial] ?? 1);
+}

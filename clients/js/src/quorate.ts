@@ -195,13 +195,15 @@ export class Quorate {
     const defaults = 'nodes' in options ? {} : connectionFromEnvironment();
     const {
       nodes = defaults.nodes,
-      token = defaults.token,
+      token: written = defaults.token,
       timeout = TIMEOUT_MS,
       attemptTimeout,
       fetch: given,
       onNotice,
       onCommitFailed,
     } = options;
+    // A token from a file may have its line break and its byte order mark.
+    const token = typeof written === 'string' ? written.trim() : written;
     checkFunctions({ onNotice, onCommitFailed });
     if (!Array.isArray(nodes) || nodes.length === 0)
       throw new QuorateError(

@@ -1,6 +1,6 @@
 /** Runs a function under holds: places them, keeps them live while it runs, and then commits or voids them. */
 import { bodyOf, type Charge, type Integer, invalid, isExactInteger, show } from './arguments.ts';
-import type { Duration } from './durations.ts';
+import { millisecondsOf } from './durations.ts';
 import { HoldEnded, NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { Hold, HoldOptions, Holds, Placement } from './holds.ts';
 import { randomId } from './keys.ts';
@@ -208,12 +208,4 @@ async function renew(leases: readonly Lease[], id: string): Promise<void> {
     if (!(error instanceof NotCounted)) throw error;
     throw new Unknown(`the hold was placed, but could not be extended: ${error.message}`, id, error);
   }
-}
-
-const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
-/** The node has validated the duration. */
-function millisecondsOf(duration: Duration): number {
-  if (typeof duration === 'number') return duration;
-  return Number.parseInt(duration, 10) * (UNITS[duration.replace(/^[0-9]+/, '')] ?? 1);
 }

@@ -275,7 +275,7 @@ class Calls(Case):
         for name in f"api:{None}", "api:":
             self.assertRaises(ValueError, quorate.enforce, name)
         with self.assertRaises(ValueError) as raised:
-            Quorate(token="hunter2\n")
+            Quorate(token="hunter2\nb")
         self.assertNotIn("hunter2", str(raised.exception))
 
 

@@ -11,6 +11,7 @@ const MISTAKES = {
   invisible: [
     'api:\r',
     'api:\t',
+    '\x1b[32mapi:',
     '\ufeffapi:',
     'api\u200b:',
     'api:\u00a0',
@@ -38,6 +39,7 @@ const MISTAKES = {
 const MEANT = [
   'api:',
   'shop/',
+  'shop\x1f',
   'a',
   '/api/users/',
   'counter/',

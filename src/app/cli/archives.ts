@@ -1,7 +1,7 @@
 /** `quorate backups`, and how all commands choose among the clusters in an archive. */
-import * as z from 'zod';
 import { ago, bytes, count, plural } from '../../../dashboard/format.ts';
 import { quote } from '../../base/observe/quote.ts';
+import { timeIn } from '../../counter/policy/syntax.ts';
 import { type Archive, type Chain, hasFullFile, lastOf } from '../../service/backup/archive/archive.ts';
 import { type ClusterBackups, clustersIn } from '../../service/backup/archive/catalog.ts';
 import type { Verdict } from '../../service/backup/archive/chain.ts';
@@ -15,15 +15,14 @@ export interface Moment {
   readonly cluster?: string;
 }
 
-/** People think of a restore in minutes, so the seconds are optional. The offset is not, because machines differ in their zones. */
-const TIME = z.union([z.iso.datetime({ offset: true }), z.iso.datetime({ offset: true, precision: -1 })]);
-
 /** `--at` as Unix time in milliseconds, or Infinity without it. It may be written as `quorate activity` prints a time. */
 export function parseMoment({ at }: Moment): number {
   if (at === undefined) return Infinity;
-  const time = at.replace(/^(\S+) (\S+) UTC$/, '$1T$2Z');
-  if (TIME.safeParse(time).success) return Date.parse(time);
-  throw new Error(`--at must be a time with an offset, such as 2027-02-01T09:30:00Z; got ${quote(at)}`);
+  const time = timeIn(at);
+  if (!Number.isNaN(time)) return time;
+  throw new Error(
+    `--at must be a time with an offset, such as 2027-02-01T09:30:00Z, or a date; got ${quote(at)}`,
+  );
 }
 
 /** Rejects if the archive has no backups of the cluster `id` or, without an ID, of any cluster. */

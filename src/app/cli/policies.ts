@@ -91,8 +91,9 @@ async function* readableCustomers(policies: Policies, nodes: Targets, warn: (war
   }
   warn("The token can't read all counters, so those that would lose their policy were not checked.");
   const enforced = policies.all.filter(({ mode }) => mode !== 'shadow');
+  // A start before every name keeps the node from doubting a rule that has no counters yet.
   for (const prefix of new Set(enforced.map((policy) => policy.prefix)))
-    for await (const customer of customersOf(nodes, prefix))
+    for await (const customer of customersOf(nodes, prefix, '\0'))
       if (policies.match(customer.name)?.prefix === prefix) yield customer;
 }
 

@@ -3,10 +3,11 @@
  * lazily, so that `quorate start` doesn't load the other commands.
  */
 import { Argument, Command, InvalidArgumentError, Option } from 'commander';
-import { DEFAULT_TOP, MAX_NODES, MAX_TOP } from '../../base/limits.ts';
+import { DEFAULT_TOP, MAX_NODES, MAX_TOP, UNLIMITED } from '../../base/limits.ts';
 import { BUILD } from '../../base/observe/build.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
-import { type NamedField, QUERY_FIELDS, SUBSCRIPTION_FIELDS } from '../../counter/policy/fields.ts';
+import { FIELDS, type NamedField, QUERY_FIELDS, SUBSCRIPTION_FIELDS } from '../../counter/policy/fields.ts';
+import { digitsIn, InvalidBounds, type Syntax, spanOf } from '../../counter/policy/syntax.ts';
 import {
   idArgument,
   parseAddress,
@@ -60,7 +61,9 @@ const withNodeOptions = (command: Command, defaultNodes = '127.0.0.1:7777') =>
     .addOption(tlsCaOption('CA certificate used to verify the node (enables TLS)'))
     .hook('preAction', async (target) => {
       const { tlsCa } = target.opts<{ readonly tlsCa?: string }>();
-      if (tlsCa !== undefined) await (await import('./request.ts')).useTls(tlsCa);
+      const { checkToken, useTls } = await import('./request.ts');
+      checkToken();
+      if (tlsCa !== undefined) await useTls(tlsCa);
     })
     .hook('postAction', async () => (await import('./request.ts')).disconnect());
 
@@ -167,12 +170,13 @@ function fieldOption({ name, placeholder, type, maxItems, format }: NamedField, 
 const BOUND_PARSERS: Readonly<Record<string, (text: string, previous?: object[]) => unknown>> = {
   max: parseInteger,
   limit(text, previous = []) {
-    const [max, window] = /^unlimited\/\w+$/.test(text) ? text.split('/') : parseAmountPer(text);
-    return [...previous, { max, window }];
+    const { max, period } = parseField(FIELDS.limit, text, 'limit');
+    const window = typeof period === 'number' ? spanOf(period) : period;
+    return [...previous, { max: max === UNLIMITED ? 'unlimited' : max, window }];
   },
   rate(text) {
-    const [count, period] = parseAmountPer(text);
-    return { count, period };
+    const { count, length } = parseField(FIELDS.rate, text, 'rate');
+    return { count, period: spanOf(length) };
   },
 };
 
@@ -193,10 +197,12 @@ function withoutOption(command: Command, name: string, advice: string): Command 
 
 const NOTE_OPTION = ['--note <text>', "why you are making this change, for the customer's activity"] as const;
 
-function parseAmountPer(text: string): readonly [amount: bigint, period: string] {
-  const [, amount, period] = /^(\d{1,30})\/(\w+)$/.exec(text) ?? [];
-  if (amount !== undefined && period !== undefined) return [BigInt(amount), period];
-  throw new InvalidArgumentError('Expected an amount and a period, such as 100/60s.');
+function parseField<T>({ parse }: Pick<Syntax<T>, 'parse'>, text: string, name: string): T {
+  try {
+    return parse(text, name);
+  } catch (error) {
+    throw error instanceof InvalidBounds ? new InvalidArgumentError(`${error.message}.`) : error;
+  }
 }
 
 function withKeyOptions(command: Command): Command {
@@ -467,7 +473,8 @@ function withRetryOptions(command: Command): Command {
 }
 
 function parseInteger(text: string): bigint {
-  if (/^-?\d{1,30}$/.test(text)) return BigInt(text);
+  const digits = digitsIn(text) ?? '';
+  if (/^-?\d{1,30}$/.test(digits)) return BigInt(digits);
   throw new InvalidArgumentError('Expected an integer of at most 30 digits, such as 5.');
 }
 
@@ -576,8 +583,10 @@ const CLUSTER_OPTION = [
 ] as const;
 
 function parseAdvance(text: string, previous: PrefixAdvance[] = []): PrefixAdvance[] {
-  const [, prefix, amount] = /^(.+)=([1-9]\d{0,29})$/s.exec(text) ?? [];
-  if (prefix !== undefined && amount !== undefined) return [...previous, { prefix, amount: BigInt(amount) }];
+  const [, prefix, written = ''] = /^(.+)=(.*)$/s.exec(text) ?? [];
+  const amount = digitsIn(written) ?? '';
+  if (prefix !== undefined && /^[1-9]\d{0,29}$/.test(amount))
+    return [...previous, { prefix, amount: BigInt(amount) }];
   throw new InvalidArgumentError('Expected a prefix and a positive integer, such as ids/=1000000.');
 }
 
@@ -720,12 +729,12 @@ function addTokenCommands(program: Command): void {
     .option(
       '--new-counters <count>',
       'maximum number of counters the token can create per minute on each node',
-      parseAllowance,
+      parseCount(9_999_999, 0),
     )
     .option(
       '--new-keys <count>',
       'maximum number of idempotency keys, holds and account changes the token can store per minute on each node',
-      parseAllowance,
+      parseCount(9_999_999, 0),
     )
     .addOption(fileOption())
     .option(...JSON_FLAG)
@@ -747,11 +756,6 @@ function addTokenCommands(program: Command): void {
     .action(async (name: string, { file, json }: TokenOptions) =>
       (await import('./tokens.ts')).removeToken(file, name, json),
     );
-}
-
-function parseAllowance(text: string): number {
-  if (/^\d{1,7}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('Expected a number from 0 to 9999999.');
 }
 
 export const program = new Command('quorate')

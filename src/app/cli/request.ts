@@ -117,6 +117,15 @@ export class NoResponseError extends Error {
 
 /** There is no option for the token, because command lines are visible to every user of the machine. */
 export const token = process.env.QUORATE_TOKEN?.trim() || undefined;
+
+/** A token that can't be a header would make every node look unreachable. */
+export function checkToken(): void {
+  if (token !== undefined && /[^ -~]/.test(token))
+    throw new Error(
+      'QUORATE_TOKEN must be one line of ASCII. If it comes from a UTF-16 file, save that as UTF-8',
+    );
+}
+
 const AUTHORIZATION = token === undefined ? {} : { Authorization: `Bearer ${token}` };
 
 interface NodeRequest {

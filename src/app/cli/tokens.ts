@@ -1,6 +1,7 @@
 /** `quorate tokens`: creates, lists and revokes access tokens. It edits the token file and never contacts a node. */
 import { open, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { explain } from '../../base/observe/explain.ts';
+import { decodeText, ENCODING_ADVICE } from '../../base/runtime/text.ts';
 import { createSecret, formatTokens, hashOf, parseTokens, type Token } from '../../service/auth/tokens.ts';
 import { table } from './output.ts';
 
@@ -40,7 +41,9 @@ export async function listTokens(file: string, json = false): Promise<void> {
 
 async function tokensIn(file: string): Promise<Token[]> {
   try {
-    return parseTokens(await readFile(file, 'utf8'));
+    const text = decodeText(await readFile(file));
+    if (text === null) throw new Error(`it is not UTF-8. ${ENCODING_ADVICE}`);
+    return parseTokens(text);
   } catch (cause) {
     throw new Error(`cannot load the tokens from ${file}`, { cause });
   }

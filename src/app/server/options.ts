@@ -2,7 +2,7 @@
 import { inspect, types } from 'node:util';
 import * as z from 'zod';
 import { MAX_EMBEDDED_NODES } from '../../base/limits.ts';
-import { millisecondsIn } from '../../counter/policy/syntax.ts';
+import { millisecondsIn, timeIn } from '../../counter/policy/syntax.ts';
 import { portsProblem } from '../node/local-ports.ts';
 import type { ServerOptions } from './types.ts';
 
@@ -20,13 +20,13 @@ const path = (kind: string) =>
     .refine((text) => text !== '' && !/[\0\r]/.test(text), `must be the path of a ${kind}`)
     .optional();
 
-const ISO_TIME = z.union([z.iso.datetime({ offset: true }), z.iso.date()]);
 const TIME = "a Date or a string like '2027-01-31T12:00:00Z', in the years 1971 to 2999";
 const isInRange = (time: number) => time >= Date.UTC(1971, 0) && time < Date.UTC(3000, 0);
 
 /** NaN if it is not a time. Test runners can have a `Date` class of their own, so `instanceof` won't do. */
 function timeOf(given: unknown): number {
-  return types.isDate(given) ? given.getTime() : Date.parse(ISO_TIME.safeParse(given).data ?? '');
+  if (types.isDate(given)) return given.getTime();
+  return typeof given === 'string' ? timeIn(given) : Number.NaN;
 }
 
 const fields = {

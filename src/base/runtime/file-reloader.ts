@@ -1,6 +1,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { explain } from '../observe/explain.ts';
+import { decodeText, ENCODING_ADVICE } from './text.ts';
 
 /**
  * Applies configuration files again whenever their contents change. It polls and compares contents, because neither
@@ -61,7 +62,9 @@ export async function readSmallFile(file: string, what: string, maxBytes: number
     const found = await stat(file);
     if (!found.isFile()) throw new Error('it is not a regular file');
     if (found.size > maxBytes) throw new Error(`it is larger than ${maxBytes} bytes`);
-    return await readFile(file, 'utf8');
+    const text = decodeText(await readFile(file));
+    if (text === null) throw new Error(`it is not UTF-8. ${ENCODING_ADVICE}`);
+    return text;
   } catch (error) {
     // Omit the system call's name. The same problem can surface in a different call next time, and would be logged
     // again.

@@ -37,10 +37,18 @@ export type LoadedFiles = Readonly<Record<keyof CredentialFiles, LoadedFile | nu
 export async function readCredentials(files: CredentialFiles): Promise<LoadedFiles> {
   const [tlsCert, tlsKey, tlsCa, secret] = await Promise.all(
     [files.tlsCert, files.tlsKey, files.tlsCa, files.secret].map(async (file) =>
-      file === undefined ? null : { file, text: await readFile(file, 'utf8') },
+      file === undefined ? null : { file, text: await textOf(file) },
     ),
   );
   return { tlsCert: tlsCert ?? null, tlsKey: tlsKey ?? null, tlsCa: tlsCa ?? null, secret: secret ?? null };
+}
+
+/** A secret may be random bytes, so only UTF-16 is rejected. It would differ from the same secret on the other nodes. */
+async function textOf(file: string): Promise<string> {
+  const bytes = await readFile(file);
+  if (/^(?:fffe|feff)$/.test(bytes.toString('hex', 0, 2)))
+    throw new Error(`${file} is UTF-16; save it as UTF-8`);
+  return new TextDecoder().decode(bytes);
 }
 
 /** Throws an error that says which file is invalid, and why. */

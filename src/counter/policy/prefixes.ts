@@ -10,11 +10,14 @@ type Sign = readonly [pattern: RegExp, problem: string];
 
 const LITERAL = 'but a prefix is plain text that matches every name that starts with it';
 
-/** Left over from copying. Joiners and variation selectors are part of emoji and of some scripts, but never follow ASCII. */
+/**
+ * Left over from copying. Joiners and variation selectors are part of emoji and of some scripts, but never follow ASCII. Programs
+ * use control characters as separators, so only whitespace and a terminal's colors count.
+ */
 const STRAY: readonly Sign[] = [
   [/^ | $/, 'starts or ends with a space'],
   [
-    /[^\S ]|[\p{Cc}\p{Cs}\ufffd]|(?!\p{Join_Control}|\ufe0f)\p{DI}|(?:^|[ -~])\p{Join_Control}/u,
+    /[^\S ]|[\x7f-\x9f\p{Cs}\ufffd]|\p{Cc}\[\d|(?!\p{Join_Control}|\ufe0f)\p{DI}|(?:^|[ -~])\p{Join_Control}/u,
     'contains an invisible or garbled character',
   ],
   [/^\[?['`‘’]|["“”„«»]|['`‘’]$/, 'contains quotation marks, which would be part of the name'],
@@ -76,6 +79,18 @@ export function prefixMistake(prefix: string): string | null {
 export function nameMistake(name: string): string | null {
   const problem = mistakeIn(name, STRAY);
   return problem && `${quote(name)} ${problem}`;
+}
+
+const IN_LINE: readonly Sign[] = [
+  ...STRAY,
+  [/\*$/, 'has a wildcard, but a line adds to one counter'],
+  [/(?:[,;]|[^:]:)$/, 'ends with a separator, which would be part of the name'],
+];
+
+/** Like `nameMistake`, for a name as it is written in a line like `apples 5`. */
+export function lineMistake(written: string): string | null {
+  const problem = mistakeIn(written, IN_LINE);
+  return problem && `${quote(written)} ${problem}`;
 }
 
 /** Throws an InvalidBounds if `prefix` can hardly be meant. `what` names it in the message. */

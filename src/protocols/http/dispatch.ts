@@ -11,7 +11,7 @@ import { OVERLOADED } from '../../service/api/reasons.ts';
 import { Client } from '../../service/auth/access.ts';
 import { authorize, authorizeAdmin, requireClient } from './authorization.ts';
 import { forReader, invalid, type OnError, outcomeOfError, rejection, responseTo } from './errors.ts';
-import { digitsOf, isJson, parseObject, writeFormat } from './json.ts';
+import { digitsOf, expecting, isJson, parseObject, writeFormat } from './json.ts';
 import { type Arguments, NO_ARGUMENTS, parseQuery } from './query.ts';
 import { defaultTo, type Form, type HttpResponse, type Respond, withOutcome } from './response.ts';
 import {
@@ -33,7 +33,7 @@ import { gated } from './routes/gated.ts';
 import { hasKey, rejectRepeatedKeys } from './routes/keys.ts';
 import { ROUTES } from './routes/table.ts';
 import { decodeName, isCounterPath, isRead, type RequestTarget, splitTarget, targetOf } from './target.ts';
-import { readBody, tooLarge } from './wire/body.ts';
+import { readBody, textOf, tooLarge } from './wire/body.ts';
 
 /** A request's credentials for this node. In a gateway's request, the Authorization header is the end user's. */
 export function authorizationOf(route: Route | undefined, headers: IncomingHttpHeaders): string | undefined {
@@ -97,7 +97,11 @@ function callOf(app: App, client: Client, raw: RawRequest): Call {
 function withJsonBody({ app, client, raw, name, args }: Call, { integer, parameters = [] }: FastRoute): Call {
   const field = integer?.field;
   const format = writeFormat(field === undefined ? '{}' : `{"${field}": 5}`);
-  const json = parseObject('the body', Buffer.from(raw.body, 'latin1').toString(), format);
+  const json = parseObject(
+    'the body',
+    textOf(Buffer.from(raw.body, 'latin1'), expecting(format.example)),
+    format,
+  );
   const all = args.withFields(json, parameters, field === undefined ? [] : [field]);
   const isAbsent = field === undefined || (integer?.isOptional && json[field] === undefined);
   return { app, client, raw, name, args: all, body: isAbsent ? '' : digitsOf(field, json[field]), field };

@@ -2,6 +2,7 @@
 
 import { MAX_URL_BYTES } from '../../base/limits.ts';
 import { quote } from '../../base/observe/quote.ts';
+import { digitsIn } from '../../counter/policy/syntax.ts';
 import { invalid } from './errors.ts';
 
 /** Strings and punctuation marks in a JSON body, per counter that it may have: enough for every field. */
@@ -9,7 +10,8 @@ export const JSON_TOKENS_PER_COUNTER = 64;
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-const OBJECT_START = /^[\t\n\r ]*\{/;
+/** In a body with one character per byte, which may have a byte order mark. */
+const OBJECT_START = /^(?:\xef\xbb\xbf)?[\t\n\r ]*\{/;
 const [SPACE, QUOTE, COMMA, COLON] = [0x20, 0x22, 0x2c, 0x3a];
 const [OPENING_BRACKET, BACKSLASH, OPENING_BRACE, CLOSING_BRACE] = [0x5b, 0x5c, 0x7b, 0x7d];
 
@@ -17,7 +19,7 @@ const [OPENING_BRACKET, BACKSLASH, OPENING_BRACE, CLOSING_BRACE] = [0x5b, 0x5c, 
 export function isJson(body: string): boolean {
   if (body === '') return false;
   const first = body.charCodeAt(0);
-  return first === OPENING_BRACE || (first <= SPACE && OBJECT_START.test(body));
+  return first === OPENING_BRACE || ((first <= SPACE || first === 0xef) && OBJECT_START.test(body));
 }
 
 export interface JsonFormat {
@@ -137,6 +139,7 @@ export function scalarOf(field: string, value: unknown, shape = 'a string or an 
 export function digitsOf(field: string, value: unknown): string {
   if (value === undefined) throw invalid(`${field} is required`);
   const text = scalarOf(field, value);
-  if (/^[+-]?[0-9]+$/.test(text)) return text;
+  const digits = text === text.trim() ? digitsIn(text) : undefined;
+  if (digits !== undefined) return digits;
   throw invalid(`${field} must be an integer in decimal digits, like 42 or "42"; got ${quote(text)}`);
 }

@@ -4,7 +4,7 @@
  */
 
 import { quote } from '../../base/observe/quote.ts';
-import { checkCount, type Syntax } from '../../counter/policy/syntax.ts';
+import { checkCount, countIn, type Syntax } from '../../counter/policy/syntax.ts';
 import { type HttpProblem, invalid } from './errors.ts';
 import { type JsonObject, scalarOf } from './json.ts';
 import { percentDecoded } from './target.ts';
@@ -164,7 +164,8 @@ export function choice<const T extends string>(
 /** The `limit` of a route that returns a list. The route applies `fallback` if it is absent. */
 export function pageLimit(maximum: number, fallback: number, description: string): Parameter<number> {
   const parse = (text: string) => {
-    if (/^[1-9]\d*$/.test(text) && Number(text) <= maximum) return Number(text);
+    const count = text.startsWith('0') ? 0 : countIn(text);
+    if (count >= 1 && count <= maximum) return count;
     throw invalid(`limit must be a number from 1 to ${maximum}; got ${quote(text)}`);
   };
   const schema = { type: 'integer', minimum: 1, maximum, default: fallback };

@@ -15,7 +15,8 @@ interface KnownCredentials {
   readonly isBasic: boolean;
 }
 
-const BEARER = /^Bearer +([^ ]+) *$/i;
+/** A token that was read from a file may start with the file's byte order mark. */
+const BEARER = /^Bearer +(?:\xef\xbb\xbf)?([^ ]+) *$/i;
 const BASIC = /^Basic +([\w+/=-]+) *$/i;
 const ADVICE = 'send "Authorization: Bearer TOKEN"';
 /** The size of the Authorization header cache, which avoids hashing the token on every request. */

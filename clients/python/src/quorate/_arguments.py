@@ -6,7 +6,7 @@ import operator
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from urllib.parse import quote, urlencode
 
 Duration = float | timedelta
@@ -87,12 +87,12 @@ def duration_text(duration: Duration) -> str:
     return f"{round(seconds_in(duration) * 1000)}ms"
 
 
-def time_text(time: datetime | str) -> str:
+def time_text(time: date | str) -> str:
     if isinstance(time, str):
         return time
-    if not isinstance(time, datetime):
-        raise TypeError(f"expected a datetime or a string; got {time!r}")
-    if time.utcoffset() is None:
+    if not isinstance(time, date):
+        raise TypeError(f"expected a datetime, a date or a string; got {time!r}")
+    if isinstance(time, datetime) and time.utcoffset() is None:
         raise ValueError("a datetime must have a time zone")
     return time.isoformat()
 

@@ -94,6 +94,8 @@ class _Client:
         if not urls:
             raise ValueError("nodes must have at least one URL")
         token = os.environ.get("QUORATE_TOKEN") if token is None else token
+        # A token from a file may have its line break and its byte order mark.
+        token = token and token.strip("\ufeff \t\r\n")
         # Otherwise every attempt would fail, with the token in its error.
         if token and not re.fullmatch("[!-~]+", token):
             raise ValueError("the token must be the output of `quorate tokens add`, without whitespace")

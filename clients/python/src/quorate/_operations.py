@@ -8,7 +8,7 @@ import re
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import date
 from typing import Any, TypeVar
 
 import httpx
@@ -239,7 +239,7 @@ class Operations:
 
         Args:
             fields: Those of /counter/NAME/plan in docs/reference.md, such as `limit`, `anchor`, `until`, `then`,
-                `revision` and `note`. A time can be a datetime. None removes an `anchor` or a `zone`.
+                `revision` and `note`. A time can be a datetime or a date. None removes an `anchor` or a `zone`.
 
         Raises:
             NotCounted: With the code `plan-superseded`, the stored subscription has a higher `revision`.
@@ -259,7 +259,7 @@ class Operations:
         raise_: Mapping[str, object] | None = None,
         cap: Mapping[str, object] | None = None,
         blocked: bool = False,
-        until: datetime | str | None = None,
+        until: date | str | None = None,
         note: str | None = None,
         key: str | None = None,
     ) -> Plan:
@@ -290,7 +290,7 @@ class Operations:
         return [change for page in await self._pages(name, "activity") for change in page["activity"]]
 
     async def grant_credits(
-        self, name: str, id: str, amount: int, *, expires: datetime | str | None = None, note: str | None = None
+        self, name: str, id: str, amount: int, *, expires: date | str | None = None, note: str | None = None
     ) -> GrantChange:
         """Grants credits once per ID, such as a payment's. It is safe to repeat.
 
@@ -335,8 +335,8 @@ class Operations:
         *,
         prefix: str | None = None,
         unit: str | None = None,
-        at: datetime | str | None = None,
-        ended: tuple[datetime | str, datetime | str] | None = None,
+        at: date | str | None = None,
+        ended: tuple[date | str, date | str] | None = None,
     ) -> list[Usage]:
         """Returns the usage of all customers whose names start with `prefix`, from one snapshot.
 

@@ -18,12 +18,13 @@ import { holdKey, type KeyName, plainKey } from '../../../service/api/keys.ts';
 import { isReplay, promisedOutcome } from '../../../service/api/outcome.ts';
 import { planUnknown } from '../../../service/api/policies.ts';
 import { retryTimeOf, secondsToWait } from '../../../service/api/quotas.ts';
+import type { NodeService } from '../../../service/api/service.ts';
 import { authorize } from '../authorization.ts';
 import { invalid, within } from '../errors.ts';
 import type { Arguments } from '../query.ts';
 import { type HttpResponse, problem, type Respond, withOutcome } from '../response.ts';
 import type { Call } from '../route.ts';
-import { batchItemOf, countersOf } from './batch-items.ts';
+import { batchItemOf, checkPolicyIsMet, countersOf } from './batch-items.ts';
 import { holdResponse } from './holds.ts';
 import { hasKey, holdRetentionOf, keyOf, keyProblem, rejectedEarlier, replayed } from './keys.ts';
 import {
@@ -55,7 +56,7 @@ export function serveAllOrNothing(
   if (id === null && args.has(HOLD_TTL)) throw invalid('ttl requires hold, like ?all&hold=cart-7&ttl=60s');
   const holdTtl = id === null ? null : holdTtlOf(args);
   const key = id === null ? requestKeyOf(headers, service) : holdKey(id, holdRetentionOf(headers, service));
-  const parts = partsOf(counters, service.now);
+  const parts = partsOf(counters, service);
   const canRetry = id !== null || hasKey(headers);
   for (const { name } of parts) authorize(client, 'add', name);
   const request: AllOrNothingRequest = {
@@ -82,13 +83,15 @@ function requestKeyOf(headers: IncomingHttpHeaders, node: NodeInfo): KeyName {
   );
 }
 
-function partsOf(counters: unknown, now: number): Part[] {
+function partsOf(counters: unknown, service: NodeService): Part[] {
+  const { now } = service;
   const names = new Set<string>();
   return countersOf(counters, MAX_ALL_OR_NOTHING).map((counter, at) =>
     within(
       () => `counters[${at}]`,
       () => {
         const part = partOf(counter, now);
+        checkPolicyIsMet(part.name, service);
         if (names.has(part.name)) throw invalid(`the name ${quote(part.name)} appears twice`);
         names.add(part.name);
         return part;

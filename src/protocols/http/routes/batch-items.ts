@@ -1,6 +1,9 @@
 /** The counters in the JSON body of `POST /counters`. */
 
 import { MAX_NAME_BYTES } from '../../../base/limits.ts';
+import { quote } from '../../../base/observe/quote.ts';
+import { cleaned } from '../../../counter/policy/prefixes.ts';
+import type { NodeService } from '../../../service/api/service.ts';
 import { invalid } from '../errors.ts';
 import { digitsOf, objectOf } from '../json.ts';
 import { type Arguments, NO_ARGUMENTS, type Parameter } from '../query.ts';
@@ -31,6 +34,18 @@ export function batchItemOf(
   )
     throw invalid(`name must be a string of 1 to ${MAX_NAME_BYTES} bytes of UTF-8`);
   return { name, amount: digitsOf('amount', amount), args };
+}
+
+/**
+ * Rejects a name like `api%3Aacme`, which misses a policy only because of how it was copied, and so would be neither limited nor
+ * billed. Any other name may be an end user's text, which must not make a request fail.
+ */
+export function checkPolicyIsMet(name: string, service: Pick<NodeService, 'policyOf'>): void {
+  if (!/^\/|[^\w:/.@-]|\/counter\//.test(name) || service.policyOf(name) !== null) return;
+  const meant = cleaned(name);
+  const policy = service.policyOf(meant);
+  if (policy !== null)
+    throw invalid(`the name ${quote(name)} misses the policy ${policy.name}. Did you mean ${quote(meant)}?`);
 }
 
 /** The `counters` field of a batch. */

@@ -11,11 +11,13 @@ import {
 import { quote } from '../../../base/observe/quote.ts';
 import { MEMORY } from '../../../base/runtime/memory.ts';
 import type { Add } from '../../../counter/ops/add.ts';
-import { integer } from '../../../counter/policy/syntax.ts';
+import { lineMistake } from '../../../counter/policy/prefixes.ts';
+import { digitsIn, integer } from '../../../counter/policy/syntax.ts';
 import type { Result } from '../../../service/api/execute.ts';
 import type { KeyName } from '../../../service/api/keys.ts';
 import { isReplay, type Outcome, promisedOutcome } from '../../../service/api/outcome.ts';
 import { OVERLOADED } from '../../../service/api/reasons.ts';
+import type { NodeService } from '../../../service/api/service.ts';
 import { authorize } from '../authorization.ts';
 import { badRequest, invalid, within } from '../errors.ts';
 import { expecting, isJson, parseObject, writeFormat } from '../json.ts';
@@ -26,7 +28,7 @@ import { type Call, type FastRoute, perApp, type Route } from '../route.ts';
 import { decodeName } from '../target.ts';
 import { textOf } from '../wire/body.ts';
 import { serveAllOrNothing } from './all-or-nothing.ts';
-import { BATCH_EXAMPLE, batchItemOf, countersOf, ITEM_EXAMPLE } from './batch-items.ts';
+import { BATCH_EXAMPLE, batchItemOf, checkPolicyIsMet, countersOf, ITEM_EXAMPLE } from './batch-items.ts';
 import { hasKey, keyOf, replayed } from './keys.ts';
 import { addOperationOf, addResponse, operationRequest, sumResponse, writeResponse } from './operations.ts';
 import { ADD_PARAMETERS, ALL, BATCH_PARAMETERS, HOLD_ID, HOLD_TTL, parseAmount } from './parameters.ts';
@@ -99,8 +101,8 @@ function isDocument(body: string): boolean {
 
 function linesOf(body: string): string[] {
   // The limit stops a body of millions of empty lines early.
-  const lines = body.split(/\r?\n/, COUNTERS_PER_BATCH + 2);
-  if (lines.at(-1) === '') lines.pop();
+  const lines = body.trimEnd().split(/\r?\n/, COUNTERS_PER_BATCH + 2);
+  if (lines.length === 1 && lines[0] === '') lines.pop();
   if (lines.length === 0 || lines.length > COUNTERS_PER_BATCH)
     throw badRequest(`${EXPECTED}; got ${lines.length === 0 ? 0 : 'more'}; nothing was changed`);
   return lines;
@@ -109,39 +111,48 @@ function linesOf(body: string): string[] {
 /** Parses every item with `parse`, and waits for another `turn` whenever it has parsed enough bounds. */
 async function additionsOf<T>(
   items: readonly T[],
-  parse: (item: T, at: number) => Addition,
+  parse: (item: T, at: number) => Addition | null,
   turn: () => Promise<void>,
 ): Promise<Addition[]> {
   const additions: Addition[] = [];
   let bounded = 0;
-  for (const item of items) {
-    const addition = parse(item, additions.length);
+  for (const [at, item] of items.entries()) {
+    const addition = parse(item, at);
+    if (addition === null) continue;
     additions.push(addition);
     if (addition.operation !== undefined && ++bounded % BOUNDS_PER_TURN === 0) await turn();
   }
   return additions;
 }
 
-/** Parses a line like `apples 5`, with a percent-encoded name, or like `{"name": "apples", "amount": 5}`. */
-function fromLine(line: string, shared: Arguments, node: NodeInfo): Addition {
+/** Parses a line like `apples 5`, with a percent-encoded name, or like `{"name": "apples", "amount": 5}`. Null if it is blank. */
+function fromLine(line: string, shared: Arguments, node: NodeService): Addition | null {
   if (line.length > MAX_BATCH_LINE) throw badRequest(`a line may have at most ${MAX_BATCH_LINE} characters`);
-  if (!line.startsWith('{')) return fromText(line);
+  if (line.trim() === '') return null;
+  if (!JSON_LINE.test(line)) return fromText(line, node);
   return fromJson(parseObject('a line', line, writeFormat(ITEM_EXAMPLE)), shared, node);
 }
 
+const JSON_LINE = /^\{|^[ \t]+\{\s*"/;
 const LINE = /^[ \t]*([^ \t]+)[ \t]+([^ \t]+)[ \t]*$/;
 
 /** The name may also be raw UTF-8, since a body is not restricted to the characters of a URL. */
-function fromText(line: string): Addition {
+function fromText(line: string, node: NodeService): Addition {
   const [, name, amount] = LINE.exec(Buffer.from(line).toString('latin1')) ?? [];
   if (name === undefined || amount === undefined)
     throw badRequest(`expected a name and a number, like "apples 5"; got ${quote(line)}`);
-  return { name: decodeName(name), amount: parseAmount(amount, 'the amount') };
+  const decoded = decodeName(name);
+  const mistake = lineMistake(Buffer.from(name, 'latin1').toString());
+  if (mistake !== null && name !== encodeURIComponent(decoded))
+    throw badRequest(`the name ${mistake}; if that is meant, percent-encode it`);
+  checkPolicyIsMet(decoded, node);
+  return { name: decoded, amount: parseAmount(digitsIn(amount) ?? amount, 'the amount') };
 }
 
 /** `shared` has the parameters of the whole batch. */
-function fromJson(json: unknown, shared: Arguments, node: NodeInfo): Addition {
+function fromJson(json: unknown, shared: Arguments, node: NodeService): Addition {
   const { name, amount, args } = batchItemOf(json, ADD_PARAMETERS, shared);
+  checkPolicyIsMet(name, node);
   if (args === shared) return { name, amount: parseAmount(amount, 'amount') };
   const operation = addOperationOf(name, args, integer(amount, 'amount'), node);
   return { name, amount: operation.amount, operation };

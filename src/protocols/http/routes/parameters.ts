@@ -27,11 +27,12 @@ import {
 import { badRequest, type HttpProblem, invalid, rejection } from '../errors.ts';
 import { type Arguments, flag, type Parameter } from '../query.ts';
 import { checkedId } from '../target.ts';
+import { textOf } from '../wire/body.ts';
 
 /** Like `integer`, for a body with one character per byte, or for the JSON `field` that takes its place. */
 export function bodyInteger(body: string, field: string | undefined): bigint {
   if (SHORT_INTEGER.test(body)) return BigInt(Number(body));
-  return integer(Buffer.from(body, 'latin1').toString(), field ?? 'the body');
+  return integer(textOf(Buffer.from(body, 'latin1'), 'expected an integer'), field ?? 'the body');
 }
 
 /** An RFC 3339 time or a date, as Unix time in milliseconds. `others` names the other forms that the parameter has. */

@@ -17,7 +17,7 @@ import { type Arguments, choice, flag, type Parameter } from '../query.ts';
 import { type HttpResponse, jsonResponse, MAX_ACCEPT } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { COLUMNS, periodJson } from '../usage-columns.ts';
-import { PREFIX } from './lists.ts';
+import { checkSelection, PREFIX } from './lists.ts';
 import { parseTime } from './parameters.ts';
 import { inSlot, snapshotTurns, streamSnapshot } from './snapshots.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
@@ -193,6 +193,7 @@ function selectionOf(args: Arguments, now: number): (period: UsagePeriod) => boo
 
 async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | null> {
   const { app, client, args } = call;
+  checkSelection(call);
   const [prefix, format] = [args.get(PREFIX) ?? '', FORMATS[args.get(FORMAT) ?? preferredFormat(ctx)]];
   await snapshotTurns(app).next(ctx.req.socket);
   await app.service.awaitClock();

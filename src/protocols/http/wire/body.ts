@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import type { Context } from 'koa';
+import { decodeText, ENCODING_ADVICE } from '../../../base/runtime/text.ts';
 import { badRequest, HttpProblem, invalid } from '../errors.ts';
 
 /** Reads a request's raw body, regardless of its Content-Type. */
@@ -20,11 +21,9 @@ export async function readBody(ctx: Context, maxBytes: number, timeoutMs: number
 
 /** Throws an HttpProblem that includes `expected` if `body` is not UTF-8. */
 export function textOf(body: Buffer, expected: string): string {
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(body);
-  } catch {
-    throw invalid(`the body is not UTF-8; ${expected}`);
-  }
+  const text = decodeText(body);
+  if (text !== null) return text;
+  throw invalid(`the body is not UTF-8; ${expected}. ${ENCODING_ADVICE}`);
 }
 
 /** Chunks of a body are merged in groups, because each takes over 100 bytes of memory even if it holds only one. */
