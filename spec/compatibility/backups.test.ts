@@ -6,6 +6,7 @@ import { importCounters } from '../../src/app/cli/import.ts';
 import { parsePolicies } from '../../src/counter/policy/file.ts';
 import { backupOf, recordsIn } from '../app/cli/backups.ts';
 import { serve } from '../protocols/http/harness.ts';
+import { featuresOf, withFieldsOf } from './recording.ts';
 import { FEATURES, POLICIES, reportAt, send } from './scenario.ts';
 
 const RELEASES = join(import.meta.dirname, 'releases');
@@ -16,13 +17,6 @@ const versionOf = (backup: string): number => headerOf(backup).version;
 /** Omits the token buckets, which refill until they are exported. */
 async function contentsOf(backup: string) {
   return (await recordsIn(backup)).filter((record) => !('expiry' in record && record.expiry === 'bucket'));
-}
-
-function withFieldsOf(model: unknown, value: unknown): unknown {
-  if (!(model instanceof Object && value instanceof Object)) return value;
-  const at = (key: string | number) => withFieldsOf(Reflect.get(model, key), Reflect.get(value, key));
-  if (Array.isArray(value)) return value.map((_, index) => at(index));
-  return Object.fromEntries(Object.keys(model).map((key) => [key, at(key)]));
 }
 
 /** The totals that these belong to are compared. */
@@ -55,12 +49,9 @@ for (const release of readdirSync(RELEASES)) {
       // In 1.x, this customer's reset had also freed their overage.
       if (version <= 4 && path === '/counter/org%3Ateam/quota') continue;
       const report = await reportAt(url, path);
-      // Later releases may add fields, but no rows.
       t.deepEqual(withFieldsOf(expected, report), expected, path);
     }
-    for (const { name, checks } of FEATURES.filter(
-      ({ since, until = Infinity }) => since <= version && version <= until,
-    ))
+    for (const { name, checks } of featuresOf(version))
       for (const [expected, ...request] of checks)
         t.regex(await send(url, request), expected, `${name}: ${request.join(' ')}`);
 

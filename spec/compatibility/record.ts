@@ -1,7 +1,8 @@
 /**
- * Usage: npm run fixtures -- VERSION [COMMIT] [--backup-only]
+ * Usage: npm run fixtures -- VERSION [COMMIT] [--backup-only | --stored-data]
  *
  * Records the interfaces of COMMIT, or of the working tree, in releases/VERSION, along with a backup that its program takes, and its reports.
+ * With --stored-data, it records the data directories of a cluster instead.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -9,82 +10,33 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { checkOut } from '../check-out.ts';
-import { configOf, eventually, freePorts, NodeProcess } from '../cluster/processes.ts';
+import { configOf, freePorts, NodeProcess } from '../cluster/processes.ts';
 import { commandLineOf, documentedMetrics, type Names } from './names.ts';
 import { compact } from './openapi.ts';
-import { FEATURES, FEBRUARY, JANUARY, POLICIES, type Request, reportAt, send } from './scenario.ts';
+import { play, reportsOn, setStage } from './recording.ts';
+import { FEBRUARY, JANUARY } from './scenario.ts';
+import { recordStoredData } from './stored-data.ts';
 import { declarationsOf, formatDeclarations } from './types.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-async function sendAll(node: NodeProcess, requests: readonly Request[]): Promise<void> {
-  for (const request of requests) {
-    const response = await send(node.url, request);
-    if (!response.startsWith('200')) throw new Error(`${request.join(' ')}: ${response}`);
-  }
-}
-
-/** One line for each report on the counters of `backup`: its path, and its response. */
-async function reportsOn(backup: string, { url }: NodeProcess): Promise<string> {
-  const names = new Set<string>(
-    backup
-      .trim()
-      .split('\n')
-      .flatMap((line) => JSON.parse(line).name ?? []),
-  );
-  const paths = [...names].flatMap((name) =>
-    [
-      'consistent_value',
-      ...(name.includes(':') ? ['plan', 'quota', 'usage', 'credits', 'holds', 'activity'] : []),
-    ].map((report) => `/counter/${encodeURIComponent(name)}/${report}`),
-  );
-  let lines = '';
-  for (const path of ['/usage', '/usage?ended=2030-01-01..2030-02-02', ...paths]) {
-    const report = await reportAt(url, path);
-    if (report !== null) lines += `${JSON.stringify([path, report])}\n`;
-  }
-  return lines;
-}
-
-/** Makes `new Date()` follow the settable clock too, which dates the backup. */
-const DATES =
-  'data:text/javascript,Date=new Proxy(Date,{construct:(D,given)=>new D(...(given.length&&given||[D.now()]))})';
-
 async function takeBackup(root: string, directory: string): Promise<Record<string, string>> {
-  const [clock, policies] = [join(directory, 'clock'), join(directory, 'policies.yaml')];
-  await writeFile(clock, JANUARY);
-  await writeFile(policies, POLICIES);
+  const setClock = await setStage(directory, JANUARY);
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, directory, [], join(root, 'src/quorate.mjs'));
-  // Version 1.0 has no policies, and would reject the option.
-  node.before = `export CLOCK_FILE='${clock}' QUORATE_POLICIES='${policies}'`;
-  NodeProcess.nodeFlags = ['--import', join(ROOT, 'examples/saas/clock.mjs'), '--import', DATES];
   const exported = () =>
     execFileSync(process.execPath, [node.program, 'export', '--node', node.node], { encoding: 'utf8' });
   try {
     await node.start();
     await node.request('POST', '/config', configOf([node]));
     await node.ready();
-    // The probe fits once per month, so it shows when the node has a cluster time, and when that has moved.
-    const awaitProbe = (month: string) =>
-      eventually(`the cluster time is in ${month}`, async () =>
-        /^200/.exec(await send(node.url, ['POST /counter/probe?limit=1/month', '1'])),
-      );
-    await awaitProbe('January');
     const { version } = JSON.parse(exported().split('\n')[0] as string);
-    const features = FEATURES.filter(({ since, until = Infinity }) => since <= version && version <= until);
-    await sendAll(
-      node,
-      features.flatMap(({ earlier = [] }) => earlier),
-    );
-    await writeFile(clock, FEBRUARY);
-    await awaitProbe('February');
-    await sendAll(
-      node,
-      features.flatMap(({ requests }) => requests),
-    );
+    await play(node, version, 'earlier');
+    await setClock(FEBRUARY);
+    await play(node, version, 'requests');
     const backup = exported();
-    return { 'backup.ndjson': backup, 'reports.ndjson': await reportsOn(backup, node) };
+    const reports = (await reportsOn(backup, node)).map((report) => `${JSON.stringify(report)}\n`);
+    return { 'backup.ndjson': backup, 'reports.ndjson': reports.join('') };
   } finally {
     await node.stop('SIGKILL');
   }
@@ -96,16 +48,14 @@ function formatNames(names: Names): string {
 }
 
 const { values, positionals } = parseArgs({
-  options: { 'backup-only': { type: 'boolean' } },
+  options: { 'backup-only': { type: 'boolean' }, 'stored-data': { type: 'boolean' } },
   allowPositionals: true,
 });
 const [version = '', commit] = positionals;
 if (!/^\d+\.\d+\.\d+(-\w+)?$/.test(version))
-  throw new Error('usage: npm run fixtures -- VERSION [COMMIT] [--backup-only]');
+  throw new Error('usage: npm run fixtures -- VERSION [COMMIT] [--backup-only | --stored-data]');
 
-const directory = await mkdtemp(join(tmpdir(), 'quorate-fixtures-'));
-try {
-  const root = commit === undefined ? ROOT : checkOut(commit, directory);
+async function recordInterfaces(root: string, directory: string, release: string): Promise<void> {
   const files = await takeBackup(root, directory);
   if (!values['backup-only']) {
     files['openapi.ndjson'] = compact(
@@ -115,10 +65,17 @@ try {
     files['metrics.json'] = formatNames(documentedMetrics(root));
     files['command-line.json'] = formatNames(await commandLineOf(root));
   }
+  for (const [name, text] of Object.entries(files)) await writeFile(join(release, name), text);
+}
+
+const directory = await mkdtemp(join(tmpdir(), 'quorate-fixtures-'));
+try {
+  const root = commit === undefined ? ROOT : checkOut(commit, directory);
   const release = join(import.meta.dirname, 'releases', version);
   await mkdir(release, { recursive: true });
-  for (const [name, text] of Object.entries(files)) await writeFile(join(release, name), text);
-  console.log(`Wrote ${Object.keys(files).join(', ')} to ${release}`);
+  if (values['stored-data']) await recordStoredData(root, directory, release);
+  else await recordInterfaces(root, directory, release);
+  console.log(`Wrote to ${release}`);
 } finally {
   await rm(directory, { recursive: true });
 }
