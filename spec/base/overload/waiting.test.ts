@@ -258,7 +258,7 @@ for (const [what, lines] of [
     await waiting();
     tokens.replace([]);
     resume();
-    t.regex(await replied(), /^[^*]*-NOPERM No permissions to access a key$/);
+    t.regex(await replied(), /^[^*]*-NOPERM No permissions to access a key: [^*]*$/);
     t.deepEqual(service.calls, []);
     t.true(gate.isEmpty, 'nothing is leaked');
   });
@@ -272,7 +272,7 @@ test('commands that wait for an earlier one do not run if their token is revoked
   };
   const lines = ['SET a 1', 'READONLY', 'GET a', 'INCR a', 'INCR a'];
   const { service, replied } = await pipelineOn(t, { tokens, intercept }, lines);
-  t.regex(await replied(), /^\+OK \+OK( -NOPERM No permissions to access a key){3}$/);
+  t.regex(await replied(), /^\+OK \+OK( -NOPERM No permissions to access a key: [^-]+){3}$/);
   t.is(service.calls.length, 1);
 });
 
@@ -288,7 +288,7 @@ test('a command that waits for room on its connection does not run if its token 
   for (const _ of pairs) release();
   await Promise.race([reply, arrived(pairs.length + 1)]);
   t.is(service.calls.length, pairs.length);
-  t.is(await reply, '+OK -NOPERM No permissions to access a key');
+  t.regex(await reply, /^\+OK -NOPERM No permissions to access a key: /);
   t.true(gate.isEmpty, 'nothing is leaked');
 });
 

@@ -106,6 +106,9 @@ test("a slash in a policy's prefix matches its escape in a descriptor too", (t) 
   t.true(matches('llm/model=openai/gpt', 'llm/model=openai%2Fgpt-4'));
   t.true(matches('llm/model=openai/gpt/', 'llm/model=openai%2Fgpt/team=a'));
   t.false(matches('edge/user=bob/', 'edge/user=bob%2Fby'));
+  t.true(matches('default/toystore', 'default%2Ftoystore/user=ann'));
+  t.true(matches('default/eg/route/default/0=', 'default%2Feg/route%2Fdefault%2F0=a'));
+  t.false(matches('default/', 'default%2Ftoystore/user=ann'));
   t.true(matches('default/toystore/', 'default%2Ftoystore/user=ann'));
   t.true(matches('default/toystore/user=', 'default%2Ftoystore/user=ann'));
 });
@@ -120,6 +123,7 @@ test("a slash in a value of a token's prefix matches its escape too, but one in 
 test("a policy's name is rejected if it can hardly be meant", (t) => {
   for (const [name, message] of [
     ['default/toystore/user=*', /written as %2F, as in "default%2Ftoystore\/user="/],
+    ['a%2Fb/route/0=*', /as in "a%2Fb\/route%2F0="/],
     ['edge/path=/login ', /space/],
     ['"edge/path=/login"', /quotation/],
     ['api%3Aacme', /percent-encoded/],

@@ -82,6 +82,7 @@ test('each call is authenticated before its message is read, and failures are au
   const shop = connect({ token: 'shop' });
   t.like(await shop.shouldRateLimit(), OK);
   t.like(await shop.shouldRateLimit(hit('a', 'bank')), { code: 'PERMISSION_DENIED' });
+  t.regex(JSON.stringify(await shop.shouldRateLimit(hit('a', 'bank'))), /needs the add permission/);
   t.is((await shop.shouldRateLimit(hit('b'))).response.overallCode, 2, 'over the allowance');
   access.replace([]);
   t.like(await shop.shouldRateLimit(), { code: 'UNAUTHENTICATED' });

@@ -166,7 +166,7 @@ test('a batch is rejected as a whole if the token may not write one of its count
   t.is(status, 403);
   t.is(
     JSON.parse(text).detail,
-    'the token "shop" may not change "pears", only names that start with "shop/"; nothing was changed',
+    'the token "shop" needs the add permission to change "pears", and has it only for names that start with "shop/"; nothing was changed',
   );
   t.deepEqual(service.calls, []);
 });

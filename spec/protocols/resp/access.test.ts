@@ -24,7 +24,7 @@ async function guarded(t: ExecutionContext, tokens = tokensOf(ALL)) {
 
 const NOAUTH = '-NOAUTH Authentication required.';
 const WRONGPASS = '-WRONGPASS invalid username-password pair or user is disabled.';
-const NOPERM = '-NOPERM No permissions to access a key';
+const NOPERM = /^-NOPERM No permissions to access a key: the token "\w+" needs the (read|add) permission to /;
 
 test('a client must authenticate before it sends other commands, as in Redis', async (t) => {
   const { expect, service } = await guarded(t);
@@ -86,9 +86,9 @@ test('a command needs permission for each of its keys', async (t) => {
   ];
   await expect(reads.map((line) => [line, /^[^-]/]));
   service.calls.length = 0;
-  await expect(changes.map((line) => [line, NOPERM]));
+  await expect(changes.map((line) => [line, /^-NOPERM .* needs the add permission/]));
   await expect([['AUTH adder', '+OK']]);
-  await expect(reads.map((line) => [line, NOPERM]));
+  await expect(reads.map((line) => [line, /^-NOPERM .* needs the read permission/]));
   t.deepEqual(service.calls, []);
   await expect(changes.map((line) => [line, /^[^-]/]));
   await expect([

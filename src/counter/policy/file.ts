@@ -238,9 +238,12 @@ function parseName(text: string): Pattern {
   // Values are up to end users, so only the text before them is held to the rules of a prefix.
   const [start = ''] = pattern.keys;
   checkPrefix(start.replaceAll('*', '_'), 'the name');
-  if (pattern.values.length === 0 || withEscapedDomain(start) === start) return pattern;
+  const spellings = pattern.values.length === 0 ? [] : withEscapedDomain(start);
+  // A domain that has an escape is likely to be complete.
+  const meant = spellings.at(/^[^/]*%2F/.test(start) ? 0 : -1);
+  if (meant === undefined) return pattern;
   throw new InvalidBounds(
-    `a slash within a domain or a key must be written as %2F, as in ${quote(withEscapedDomain(start))}; got ${quote(text)}`,
+    `a slash within a domain or a key must be written as %2F, as in ${quote(meant)}; got ${quote(text)}`,
   );
 }
 

@@ -116,16 +116,29 @@ export function spellingsOf(prefix: string): string[] {
   return [...new Set([prefix, ended, continued])];
 }
 
-/** A domain with a slash, like Kuadrant's `default/toystore`, which ends at the first key or at a final slash. */
-const DOMAIN = /^[^=]+\/[^=/]+(?=\/(?:$|[^/=]*=))/;
+/** Envoy Gateway's domain and first key have 10 together. */
+const MAX_AMBIGUOUS_SLASHES = 16;
 
-/** `text` with `%2F` for each slash within what would be its domain. */
-export function withEscapedDomain(text: string): string {
-  return text.replace(DOMAIN, (domain) => domain.replaceAll('/', '%2F'));
+/**
+ * How a descriptor's name would spell `text`, if its domain or its first key has slashes, like Kuadrant's `default/toystore`. Any
+ * of the slashes can be the one between the two, and the others are `%2F`. The spelling with the longest domain is last.
+ */
+export function withEscapedDomain(text: string): string[] {
+  const [start = ''] = text.split('=', 1);
+  const parts = start.split('/');
+  if (parts.length > MAX_AMBIGUOUS_SLASHES + 1) return [];
+  const spellings = parts
+    .slice(1)
+    .map((_, at) => `${parts.slice(0, at + 1).join('%2F')}/${parts.slice(at + 1).join('%2F')}`);
+  // The text can also end within the domain.
+  if (start === text && !text.endsWith('/')) spellings.push(parts.join('%2F'));
+  return spellings
+    .map((spelling) => spelling + text.slice(start.length))
+    .filter((spelling) => spelling !== text);
 }
 
-/** All that a policy's prefix selects. A token doesn't get the escaped domains, because it would gain another namespace. */
+/** All that a policy's prefix selects, starting with itself. A token doesn't get the escaped domains, which may be another tenant's. */
 export function policySpellingsOf(prefix: string): string[] {
   const spellings = spellingsOf(prefix);
-  return [...new Set([...spellings, ...spellings.map(withEscapedDomain)])];
+  return [...new Set([...spellings, ...spellings.flatMap(withEscapedDomain)])];
 }

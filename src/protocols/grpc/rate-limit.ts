@@ -205,7 +205,7 @@ function isRefund({ saturates }: Add): boolean {
 function whyForbidden(counter: string, add: Add, { client, service }: RateLimitContext): string | null {
   if (client.may('add', counter)) return policyRejection(counter, add, service, client)?.reason ?? null;
   if (isQuery(add) && client.may('read', counter)) return null;
-  return `the token ${quote(client.name)} may not ${isQuery(add) ? 'read' : 'add to'} ${quote(counter)}`;
+  return client.denial(isQuery(add) ? 'read' : 'add', counter);
 }
 
 function perform(

@@ -23,18 +23,15 @@ export function requireClient(
     : rejection(code, reason);
 }
 
-const VERBS = { read: 'read', add: 'change', assign: 'assign a plan to' };
-
 /** Throws an HttpProblem unless the client has `right` on all counters with the prefix `names`. */
-export function authorize(client: Client, right: keyof typeof VERBS, names: string): void {
-  if (client.may(right, names)) return;
-  const what = names === '' ? 'all counters' : quote(names);
-  const prefixes = client.permissions?.[right]?.map(quote).join(' or ') ?? '';
-  const others = prefixes === '' ? '' : `, only names that start with ${prefixes}`;
-  throw rejection('not-allowed', `the token ${quote(client.name)} may not ${VERBS[right]} ${what}${others}`);
+export function authorize(client: Client, right: 'read' | 'add' | 'assign', names: string): void {
+  if (!client.may(right, names)) throw rejection('not-allowed', client.denial(right, names));
 }
 
 export function authorizeAdmin(client: Client): void {
   if (!client.may('admin', ''))
-    throw rejection('not-allowed', `this requires an admin token, which ${quote(client.name)} is not`);
+    throw rejection(
+      'not-allowed',
+      `the token ${quote(client.name)} needs the admin permission for this request`,
+    );
 }

@@ -196,7 +196,10 @@ export function authorize(
       action.type === 'script'
         ? client?.may('add', action.counter) || client?.may('read', action.counter)
         : client?.may(rightOf(action), action.counter);
-    if (!isAllowed) throw new CommandError('NOPERM No permissions to access a key');
+    if (!isAllowed) {
+      const missing = client?.denial(action.type === 'script' ? 'add' : rightOf(action), action.counter);
+      throw new CommandError(`NOPERM No permissions to access a key: ${missing ?? 'no token was given'}`);
+    }
     // `execute` would reject it too, but only after the command or transaction has changed its other keys.
     const rejection = action.type === 'script' ? null : rejectionByPolicy(action, service, client as Client);
     if (rejection !== null) throw new CommandError(messageOf(rejection));

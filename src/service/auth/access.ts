@@ -26,6 +26,8 @@ export interface Permissions extends Allowance {
   readonly admin: boolean;
 }
 
+const VERBS = { read: 'read', add: 'change', assign: 'change the plan or the credits of', admin: 'change' };
+
 /** What the tokens of one node share, across protocols. A node without tokens enforces only the totals. */
 export class Pools {
   readonly requests = new Pool('concurrent requests', sharesOf(MEMORY.requests));
@@ -60,13 +62,21 @@ export class Client implements Holder {
   }
 
   /** `names` is a counter name, or the common prefix of all requested names. */
-  may(right: 'read' | 'add' | 'assign' | 'admin', names: string): boolean {
+  may(right: keyof typeof VERBS, names: string): boolean {
     const { permissions } = this;
     if (permissions === null) return false;
     return (
       permissions.admin ||
       (right !== 'admin' && permissions[right]?.some((prefix) => names.startsWith(prefix)) === true)
     );
+  }
+
+  /** Names what is missing, if `may` is false. */
+  denial(right: keyof typeof VERBS, names: string): string {
+    const what = names === '' ? 'all counters' : quote(names);
+    const prefixes = right === 'admin' ? '' : (this.permissions?.[right]?.map(quote).join(' or ') ?? '');
+    const others = prefixes === '' ? '' : `, and has it only for names that start with ${prefixes}`;
+    return `the token ${quote(this.name)} needs the ${right} permission to ${VERBS[right]} ${what}${others}`;
   }
 
   /** The prefixes of all names that the client may read, in byte order. None of them starts with another. */

@@ -266,7 +266,7 @@ test.serial("a token's permissions apply to each call of a script", async (t) =>
   const denied = /^-ERR ACL failure in script: /;
   t.is(await shop.send(evalOn('shop/a', ADD)), ':1');
   for (const command of [evalOn('hot', READ), ['EVAL', CALL, '0', 'GET', 'hot']])
-    t.is(await shop.send(command), '-NOPERM No permissions to access a key');
+    t.regex(await shop.send(command), /^-NOPERM No permissions to access a key: .* needs the add permission/);
   t.is(await reader.send(evalOn('shop/a', READ)), ':1');
   t.regex(await reader.send(evalOn('shop/a', ADD)), denied);
   t.regex(await adder.send(evalOn('shop/a', READ)), denied);
@@ -281,7 +281,7 @@ test.serial('SCRIPT FLUSH needs an admin, and a token without counters cannot us
   ];
   t.is(
     await shop.send('SCRIPT FLUSH'),
-    "-NOPERM User shop has no permissions to run the 'script|flush' command",
+    "-NOPERM User shop has no permissions to run the 'script|flush' command: it needs the admin permission",
   );
   t.is(await ops.send('SCRIPT FLUSH'), '+OK');
   for (const command of ['EVAL return 0', 'EVALSHA x 0', 'SCRIPT LOAD return', 'SCRIPT EXISTS x'])

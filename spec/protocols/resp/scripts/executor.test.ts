@@ -153,9 +153,9 @@ check(
 
 test('each call needs the permission for its command', (t) => {
   const source = "return { redis.pcall('incr', 'k'), redis.pcall('exists', 'k') }";
-  const denied = '-ERR ACL failure in script: No permissions to access a key';
-  t.is(reply(source, {}, { mayWrite: false }), `*2 ${denied} :0`);
-  t.is(reply(source, {}, { mayRead: false }), `*2 :1 ${denied}`);
+  const denied = '-ERR ACL failure in script: No permissions to access a key: the token needs the';
+  t.is(reply(source, {}, { mayWrite: false }), `*2 ${denied} add permission :0`);
+  t.is(reply(source, {}, { mayRead: false }), `*2 :1 ${denied} read permission`);
 });
 
 test('a script that fails changes nothing, even if it catches an unsupported call', (t) => {

@@ -21,14 +21,14 @@ import { isThreadFailure } from './thread-failures.ts';
 const NO_SCRIPT = error('NOSCRIPT No matching script. Please use EVAL.');
 const SHA = /^[0-9a-f]{40}$/;
 
-function noPermission({ name }: Client, command: string): string {
-  return `NOPERM User ${name} has no permissions to run the '${command.toLowerCase()}' command`;
+function noPermission({ name }: Client, command: string, right: string): string {
+  return `NOPERM User ${name} has no permissions to run the '${command.toLowerCase()}' command: it needs the ${right} permission`;
 }
 
 /** Returns the name of the session's token. One that can't access any counter, as for monitoring, can't use Lua either. */
 function tokenFor(command: string, session: Session): string {
   const client = session.client as Client;
-  if (!client.hasCounters) throw new CommandError(noPermission(client, command));
+  if (!client.hasCounters) throw new CommandError(noPermission(client, command, 'read or add'));
   return client.name;
 }
 
@@ -133,7 +133,7 @@ function load([, , source = '']: readonly string[], session: Session, context: C
 
 function flush([, , ...options]: readonly string[], session: Session, { scripts }: CommandContext): Prepared {
   const client = session.client as Client;
-  const denial = noPermission(client, 'script|flush');
+  const denial = noPermission(client, 'script|flush', 'admin');
   if (!client.may('admin', '')) throw new CommandError(denial);
   if (options.length > 1 || !/^a?sync$/i.test(options[0] ?? 'sync'))
     return immediate(error('ERR SCRIPT FLUSH only support SYNC|ASYNC option'));

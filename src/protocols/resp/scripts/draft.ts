@@ -94,7 +94,10 @@ export class Draft {
       return { reason: `a script may access only one key; ${keys}` };
     }
     const isAllowed = rightOf(action) === 'read' ? mayRead : mayWrite;
-    if (!isAllowed) return error('ERR ACL failure in script: No permissions to access a key');
+    if (!isAllowed)
+      return error(
+        `ERR ACL failure in script: No permissions to access a key: the token needs the ${rightOf(action)} permission`,
+      );
     const conflicts = hasPolicy && (rightOf(action) !== 'read' || action.conflictsWithPolicy !== undefined);
     return conflicts
       ? { reason: `${quote(counter)} has a policy, which rules out ${command} in scripts` }
