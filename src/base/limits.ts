@@ -138,14 +138,20 @@ export const LINGER_MS = 1_000;
 
 // Redis protocol
 
-/** The size of one command, and its number of arguments. */
-export const MAX_COMMAND_BYTES = 65_536;
-export const MAX_ARGUMENTS = 4_096;
+/** The size of one command, and its number of arguments. An MSET of 10,000 of the longest names fits. */
+export const MAX_COMMAND_BYTES = 8_388_608;
+export const MAX_ARGUMENTS = 32_768;
+/** One argument. It also limits a script together with its arguments, and a command that a script calls. */
+export const MAX_ARGUMENT_BYTES = 65_536;
+/** The arguments of EVAL, and of a command that a script calls. */
+export const MAX_SCRIPT_ARGUMENTS = 4_096;
+/** A command that is sent as a line of text. */
+export const MAX_INLINE_BYTES = 1_048_576;
 /** Commands between MULTI and EXEC. Their operations are submitted together. */
 export const MAX_TRANSACTION = OPERATIONS_PER_BATCH;
 /** The keys in those commands, including duplicates, and their total size. They stay in memory until EXEC. */
-export const MAX_TRANSACTION_KEYS = 10_000;
-export const MAX_TRANSACTION_BYTES = 1_048_576;
+export const MAX_TRANSACTION_KEYS = MAX_ARGUMENTS;
+export const MAX_TRANSACTION_BYTES = MAX_COMMAND_BYTES;
 /** The length of a SCAN or CONFIG GET pattern: twice the longest name with every character escaped. */
 export const MAX_PATTERN_BYTES = 4 * MAX_NAME_BYTES;
 /** A script that hasn't been able to commit for this long fails, and changes nothing. */
@@ -158,9 +164,9 @@ export const MAX_SCRIPT_HEAP_BYTES = 67_108_864;
 /** The replies of a transaction's scripts on one key, and any string that a script passes to `redis` or `cjson`. */
 export const MAX_SCRIPT_STRING_BYTES = 1_048_576;
 export const MAX_SCRIPT_REPLY_DEPTH = 128;
-/** A Redis client that leaves this much output unread is disconnected. That is at least 1.4 million integer replies. */
+/** With this much output unread, a Redis client's commands wait or are rejected. That is at least 1.4 million integer replies. */
 export const MAX_OUTPUT_BYTES = 33_554_432;
-/** Memory held by all Redis connections combined. Above it, the largest are disconnected. */
+/** Memory held by all Redis connections combined. Above it, the largest give up unfinished commands, or are disconnected. */
 export const MAX_REDIS_CLIENTS_BYTES = 134_217_728;
 /** Keys in the reply to KEYS. With the longest names, that is about 5 MB. */
 export const MAX_KEYS_LISTED = 10_000;

@@ -1,5 +1,6 @@
 /** A Redis protocol server on a free loopback port, backed by a `TestService`. */
 import type { ExecutionContext } from 'ava';
+import type { Log, LogFields } from '../../../src/base/observe/log.ts';
 import {
   ConnectionLimits,
   type ConnectionLimitsOptions,
@@ -7,7 +8,6 @@ import {
 } from '../../../src/base/overload/connection-limits.ts';
 import { OPEN, type Security } from '../../../src/base/security/security.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
-import type { Eviction } from '../../../src/protocols/resp/connection.ts';
 import { ScriptCache } from '../../../src/protocols/resp/scripts/cache.ts';
 import {
   createRespServer,
@@ -23,13 +23,22 @@ import { connectRaw, type RawClient } from '../../base/net/raw-client.ts';
 
 export const NO_PEERS = { alive: () => new Set<string>(), send: () => {} };
 
+/** Collects the lines that a server logs about closed connections, and about its clients' errors. */
+export function recordLog() {
+  const [evictions, clientErrors]: [LogFields[], LogFields[]] = [[], []];
+  const log: Log = (_, event, fields = {}) =>
+    (event === 'redis memory limit exceeded' ? evictions : clientErrors).push(fields);
+  return { log, evictions, clientErrors };
+}
+
 export interface ServedResp {
   readonly server: RespServer;
   readonly port: number;
   readonly service: TestService;
   readonly scripts: ScriptCache;
   readonly errors: unknown[];
-  readonly evictions: Eviction[];
+  readonly evictions: LogFields[];
+  readonly clientErrors: LogFields[];
   readonly client: RawClient;
   connect(): Promise<RawClient>;
 }
@@ -50,7 +59,7 @@ export async function serveResp(
 ): Promise<ServedResp> {
   const service = new TestService(options);
   const errors: unknown[] = [];
-  const evictions: Eviction[] = [];
+  const { log, ...logged } = recordLog();
   const onError = (error: unknown) => errors.push(error);
   const scripts = new ScriptCache(NO_PEERS, new ScriptMetrics());
   const server = createRespServer({
@@ -64,13 +73,13 @@ export async function serveResp(
     luaBytes,
     freeBytes,
     ...(gate && { gate }),
-    onEviction: (eviction) => evictions.push(eviction),
+    log,
     onError,
   });
   const { port } = await server.listen(0, '127.0.0.1');
   t.teardown(() => server.stop(0));
   const connect = () => connectRaw(t, port);
-  return { server, port, service, scripts, errors, evictions, connect, client: await connect() };
+  return { server, port, service, scripts, errors, ...logged, connect, client: await connect() };
 }
 
 /** How `calls` shows `times` pipelined INCRBYs. */

@@ -1,9 +1,15 @@
 /** Limits on the CPU time and memory that Redis connections can use. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { createInterface } from 'node:readline';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { LISTED_PER_TURN, MAX_OUTPUT_BYTES, MAX_PATTERN_BYTES } from '../../../src/base/limits.ts';
+import {
+  LISTED_PER_TURN,
+  MAX_NAME_BYTES,
+  MAX_OUTPUT_BYTES,
+  MAX_PATTERN_BYTES,
+} from '../../../src/base/limits.ts';
 import { UNLIMITED } from '../../../src/base/overload/connection-limits.ts';
 import { OPEN } from '../../../src/base/security/security.ts';
 import { OPERATIONS_PER_SLICE } from '../../../src/protocols/resp/actions.ts';
@@ -159,9 +165,9 @@ test("a large transaction submits one counter's operations together, even if the
 });
 
 for (const [limit, line, count] of [
-  ['10000 keys', `MGET ${names(4_000).join(' ')}`, 3],
-  ['1048576 bytes', `ECHO ${'a'.repeat(60_000)}`, 18],
-  ['1048576 bytes', `COMMAND INFO${' '.repeat(4_000)}`, 44],
+  ['32768 keys', `MGET ${names(4_000).join(' ')}`, 9],
+  ['8388608 bytes', `ECHO ${'a'.repeat(60_000)}`, 140],
+  ['8388608 bytes', `COMMAND INFO${' '.repeat(30_000)}`, 47],
 ] as const) {
   test(`a transaction of ${line.slice(0, 4)} is limited to ${limit}`, async (t) => {
     const { client, service } = await serveResp(t);
@@ -181,6 +187,37 @@ async function connectPaused(t: ExecutionContext, port: number) {
   return socket;
 }
 
+test('commands with 10,000 of the longest names work, also in a transaction', async (t) => {
+  const { client } = await serveResp(t);
+  const keys = names(10_000).map((name) => name.padEnd(MAX_NAME_BYTES, '.'));
+  const all = keys.join(' ');
+  const lines = [`MSET ${keys.join(' 7 ')} 7`, `MGET ${all}`, `EXISTS ${all}`];
+  client.write(
+    [...lines, 'MULTI', 'INCR a', `MGET ${all}`, 'EXEC', `DEL ${all}`, 'PING'].map(command).join(''),
+  );
+  const values = `*10000${' $1 7'.repeat(10_000)}`;
+  const text = replies(await client.received('+PONG')).replaceAll(values, 'VALUES');
+  t.is(text, '+OK VALUES :10000 +OK +QUEUED +QUEUED *2 :1 VALUES :10000 +PONG');
+});
+
+for (const [what, line] of Object.entries({
+  'too many arguments': `DEL ${names(100_000).join(' ')}`,
+  'a huge value': `SET a ${'1'.repeat(20_000_000)}`,
+  'a long script': `EVAL return(1)--${'x'.repeat(100_000)} 0`,
+  'a script with long arguments': `EVAL return(1) 0 ${names(3, 'x'.repeat(60_000)).join(' ')}`,
+})) {
+  test(`a command with ${what} gets an error in its place, and aborts its transaction`, async (t) => {
+    const { client } = await serveResp(t);
+    const lines = ['INCR a', line, 'INCR a', 'MULTI', 'INCR a', line, 'EXEC', 'INCR a', 'PING'];
+    client.write(lines.map(command).join(''));
+    const text = (await client.received('+PONG')).replace(
+      /-ERR .* at most .*; nothing was changed/g,
+      '-LIMIT',
+    );
+    t.regex(replies(text), /^:1 -LIMIT :2 \+OK \+QUEUED -LIMIT -EXECABORT [^:]* :3 \+PONG$/);
+  });
+}
+
 const PAYLOAD = 'a'.repeat(60_000);
 
 test('a client that writes a long pipeline and half-closes before reading gets every reply', async (t) => {
@@ -195,30 +232,75 @@ test('a client that writes a long pipeline and half-closes before reading gets e
   t.deepEqual(evictions, []);
 });
 
-test('a client that never reads is disconnected at the output limit', async (t) => {
-  const { port, evictions } = await serveResp(t);
+test('beyond the output limit, the rest of a pipeline is rejected in order, and the connection stays open', async (t) => {
+  const { port, evictions, clientErrors } = await serveResp(t);
   const socket = await connectPaused(t, port);
-  const echo = command(`ECHO ${PAYLOAD}`);
-  while (!socket.destroyed) await new Promise((resolve) => socket.write(echo, resolve));
-  t.like(evictions, [{ limit: 'output' }]);
-  t.true((evictions[0]?.bytes ?? Infinity) < MAX_OUTPUT_BYTES + 1_000_000);
+  const count = Math.ceil((2.5 * MAX_OUTPUT_BYTES) / PAYLOAD.length);
+  await new Promise((resolve) =>
+    socket.write(`${`ECHO ${PAYLOAD}\nINCR a\n`.repeat(count)}MULTI\n`, resolve),
+  );
+  const lines = createInterface(socket.resume())[Symbol.asyncIterator]();
+  const next = async () => `${(await lines.next()).value}`;
+  let counted = 0;
+  const kinds = [];
+  for (let at = 0; at < 2 * count + 1; at += 1) {
+    const line = await next();
+    if (line === '$60000') await next();
+    if (line === `:${counted + 1}`) counted += 1;
+    kinds.push(line[0]);
+  }
+  t.regex(kinds.join(''), /^(\$:)+\$?-+[-$:]*[-+]$/);
+  t.is(counted, kinds.filter((kind) => kind === ':').length);
+  // Whether or not MULTI was rejected, this must not run by itself.
+  socket.write('INCR a\nDISCARD\nINCR a\n');
+  t.deepEqual([await next(), await next(), await next()], ['+QUEUED', '+OK', `:${counted + 1}`]);
+  t.deepEqual(evictions, []);
+  t.regex(`${clientErrors[0]?.error}`, /too many replies are unread/);
 });
 
-test('at the memory limit of all connections, the token that holds the most loses connections', async (t) => {
+test('a client that reads gets every reply, even if they far exceed the memory of all connections', async (t) => {
+  const { client, evictions } = await serveResp(t, {}, UNLIMITED, OPEN, undefined, 2_000_000);
+  client.write(`${command(`COMMAND INFO${' get'.repeat(2_000)}`).repeat(10)}PING\n`);
+  client.endWriting();
+  const text = await client.closed();
+  t.is(text.split('*2000\r\n').length - 1, 10);
+  t.true(text.endsWith('+PONG\r\n'));
+  t.deepEqual(evictions, []);
+});
+
+test('at the memory limit of all connections, the token that holds the most loses its transactions', async (t) => {
   const { client, connect, evictions } = await serveResp(t, {}, UNLIMITED, OPEN, tokensOf(ALL), 1_000_000);
   const hold = (token: string, count: number) =>
     [`AUTH ${token}`, 'MULTI', ...Array(count).fill(`ECHO ${PAYLOAD}`)].map(command).join('');
   client.write(hold('shop', 3));
   await client.received('+QUEUED\r\n'.repeat(3));
+  const others = [];
   for (let opened = 0; opened < 10; opened += 1) {
     const other = await connect();
+    others.push(other);
     other.write(hold('reader', 1));
-    await Promise.race([other.received('+QUEUED'), other.closed()]);
+    await other.received((text) => /QUEUED|NOREPLICAS/.test(text));
   }
-  t.true(evictions.length > 0);
-  for (const eviction of evictions) t.like(eviction, { limit: 'total', token: 'reader' });
-  client.write(command('DISCARD'));
-  t.regex(await Promise.race([client.received('+QUEUED\r\n+OK'), client.closed()]), /\+OK\r\n$/);
+  const finish = (one: typeof client) => {
+    one.write(command('EXEC') + command('PING'));
+    return one.received('+PONG');
+  };
+  const texts = [];
+  for (const other of others) texts.push(await finish(other));
+  t.true(texts.some((text) => text.includes('-EXECABORT Transaction discarded because of a lack of memory')));
+  t.true((await finish(client)).includes('*3\r\n'));
+  t.deepEqual(evictions, []);
+});
+
+test('large commands that exceed the memory of all connections together are rejected', async (t) => {
+  const { connect, evictions } = await serveResp(t, {}, UNLIMITED, OPEN, undefined, 6_000_000);
+  const clients = await Promise.all(Array.from({ length: 8 }, connect));
+  const text = command(`EXISTS ${names(5_000, 'k'.repeat(200)).join(' ')}`) + command('PING');
+  for (const one of clients) one.write(text.slice(0, -100));
+  for (const one of clients) one.write(text.slice(-100));
+  for (const one of clients)
+    t.regex(replies(await one.received('+PONG')), /^(:0|-NOREPLICAS .* memory .*) \+PONG$/);
+  t.deepEqual(evictions, []);
 });
 
 test('the names that scans in progress have collected count toward the memory limit', async (t) => {
@@ -228,9 +310,9 @@ test('the names that scans in progress have collected count toward the memory li
   const { client, evictions } = await serveResp(t, { list }, UNLIMITED, OPEN, undefined, 100_000);
   client.write(command('SCAN 0 COUNT 896'));
   t.is(await Promise.race([client.closed(), client.received('\r\n')]), '');
-  t.like(evictions, [{ limit: 'total' }]);
+  t.is(evictions.length, 1);
   // The whole reply would take 450 kB.
-  t.true((evictions[0]?.bytes ?? Infinity) < 400_000);
+  t.true(Number(evictions[0]?.bytes) < 400_000);
 });
 
 test('script replies that wait for an earlier reply count toward the memory limit', async (t) => {
@@ -241,7 +323,7 @@ test('script replies that wait for an earlier reply count toward the memory limi
   const lines = [`${large} k`, "EVAL redis.call('incr','a') 1 a", ...names(10, `${large} k`)];
   client.write(lines.map(command).join(''));
   await client.closed();
-  t.like(evictions, [{ limit: 'total' }]);
+  t.is(evictions.length, 1);
 });
 
 for (const ending of ['reset', 'evicted'] as const)

@@ -1,13 +1,18 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { MAX_ARGUMENTS, MAX_COMMAND_BYTES } from '../../../src/base/limits.ts';
-import { CommandReader } from '../../../src/protocols/resp/parser.ts';
+import {
+  MAX_ARGUMENT_BYTES,
+  MAX_ARGUMENTS,
+  MAX_COMMAND_BYTES,
+  MAX_INLINE_BYTES,
+} from '../../../src/base/limits.ts';
+import { CommandReader, SkippedCommand } from '../../../src/protocols/resp/parser.ts';
 import { runs } from '../../extent.ts';
 
 /** Parses all commands in `packets`. */
-function parse(packets: readonly string[], isAuthenticated = true): string[][] {
+function parse(packets: readonly string[], isAuthenticated = true) {
   const reader = new CommandReader();
-  const commands: string[][] = [];
+  const commands = [];
   for (const packet of packets) {
     reader.push(packet);
     for (let args = reader.next(isAuthenticated); args !== null; args = reader.next(isAuthenticated))
@@ -32,7 +37,7 @@ test('commands are parsed as they were sent, however packets and parsing interle
     fc.property(fc.array(fc.oneof(array, inline)), packets, (commands, stream) => {
       const text = commands.map((one) => one.text).join('');
       const reader = new CommandReader();
-      const found: (string[] | null)[] = [];
+      const found = [];
       for (let at = 0; at < text.length; ) {
         const { size, reads } = stream.next().value;
         reader.push(text.slice(at, at + size));
@@ -57,27 +62,72 @@ for (const [kind, text] of Object.entries({
   test(`a long ${kind} argument that arrives byte by byte is parsed once`, (t) => {
     const reader = new CommandReader();
     let attempts = 0;
-    let args: string[] | null = null;
+    let args: unknown = null;
     for (const byte of text) {
       reader.push(byte);
       if (!reader.hasInput) continue;
       attempts += 1;
       args = reader.next(true);
     }
-    t.is(args?.[1]?.length, 60_000);
+    t.is((args as string[])[1]?.length, 60_000);
     t.true(attempts < 30, `${attempts} attempts`);
   });
 }
 
-for (const [text, reason] of Object.entries({
-  '*11\r\n': 'unauthenticated multibulk length',
-  '*1\r\n$16385\r\n': 'unauthenticated bulk length',
-  ['a'.repeat(16_385)]: 'unauthenticated inline length',
-  [`${'a '.repeat(11)}\n`]: 'too many arguments in inline request',
+const packetsOf = (text: string, size: number) =>
+  Array.from({ length: Math.ceil(text.length / size) }, (_, at) => text.slice(at * size, (at + 1) * size));
+
+for (const [what, text] of Object.entries({
+  'many arguments': encoded(Array(11).fill('a')),
+  'a long argument': encoded(['*\r\n'.repeat(6_000)]),
+  'a long line': `${'*'.repeat(16_385).replace('*', 'a')}\n`,
+  'many words': `${'a '.repeat(11)}\n`,
 })) {
-  test(`before AUTH, limits are lower: ${reason}`, (t) => {
-    t.throws(() => parse([text], false), { message: `Protocol error: ${reason}` });
-    t.notThrows(() => parse([text]));
+  test(`a command with ${what} is skipped before AUTH, however it is split`, (t) => {
+    const skipped = new SkippedCommand('NOAUTH Authentication required.');
+    for (const size of [1, 2, 3, 7, 1_000, 100_000])
+      t.deepEqual(parse(packetsOf(`${text}PING\r\n`, size), false), [skipped, ['PING']]);
+    t.true(Array.isArray(parse([text])[0]));
+  });
+}
+
+for (const [limit, text] of [
+  [`a command may have at most ${MAX_ARGUMENTS} arguments`, encoded(Array(3 * MAX_ARGUMENTS).fill('a'))],
+  [`a command may have at most ${MAX_ARGUMENTS} arguments`, `${'b '.repeat(MAX_ARGUMENTS + 1)}\n`],
+  [`an argument may have at most ${MAX_ARGUMENT_BYTES} bytes`, encoded(['SET', 'a'.repeat(2e7), 'NX'])],
+  [
+    `an argument may have at most ${MAX_ARGUMENT_BYTES} bytes`,
+    `ECHO "${'a'.repeat(MAX_INLINE_BYTES - 9)}"\n`,
+  ],
+  [`a command may have at most ${MAX_COMMAND_BYTES} bytes`, encoded(Array(400).fill('a'.repeat(60_000)))],
+  [`an inline command may have at most ${MAX_INLINE_BYTES} bytes`, `${'a'.repeat(2e7)}\n`],
+] as const) {
+  test(`${JSON.stringify(text.slice(0, 10))} is skipped with bounded memory: ${limit}`, (t) => {
+    const reader = new CommandReader();
+    const found = [];
+    let peak = 0;
+    for (const packet of packetsOf(`${text}PING\r\n`, 65_536)) {
+      reader.push(packet);
+      peak = Math.max(peak, reader.bytes);
+      while (reader.hasInput) found.push(reader.next(true));
+    }
+    t.deepEqual(found.filter(Boolean), [new SkippedCommand(`ERR ${limit}; nothing was changed`), ['PING']]);
+    t.true(peak < MAX_COMMAND_BYTES + 300_000, `${peak}`);
+    t.like(reader, { consumed: 'PING\r\n'.length, bytes: 0 });
+  });
+}
+
+for (const text of [encoded(['MSET', 'a\r\n', '*1']), 'MSET a *1\r\n']) {
+  test(`${JSON.stringify(text)} can be shed after any byte`, (t) => {
+    for (let at = '*3\r\n'.length; at < text.length; at += 1) {
+      const reader = new CommandReader();
+      reader.push(text.slice(0, at));
+      t.is(reader.next(true), null);
+      reader.shed('OOM');
+      t.true(reader.bytes <= at);
+      reader.push(`${text.slice(at)}PING\n`);
+      t.deepEqual([reader.next(true), reader.next(true)], [new SkippedCommand('OOM'), ['PING']]);
+    }
   });
 }
 
@@ -99,19 +149,18 @@ for (const [line, args] of Object.entries(LINES)) {
 
 const MALFORMED: Readonly<Record<string, string>> = {
   '*x\r\n': 'invalid multibulk length',
-  [`*${MAX_ARGUMENTS + 1}\r\n`]: 'invalid multibulk length',
+  '*3000000000\r\n': 'invalid multibulk length',
   '*3\r\n$3\r\nSET\r\n$1\r\nx\r\nfooz\r\n': "expected '$', got 'f'",
   '*1\r\n$-10\r\n': 'invalid bulk length',
   '*1\r\n$blabla\r\n': 'invalid bulk length',
   'POST / HTTP/1.1\r\nHost: localhost\r\n\r\nINCR a\r\n': 'this port does not serve HTTP',
   'Host: localhost\r\n': 'this port does not serve HTTP',
-  [`*1\r\n$${MAX_COMMAND_BYTES + 1}\r\n`]: 'invalid bulk length',
+  '*1\r\n$2000000000\r\n': 'invalid bulk length',
   [`*${'0'.repeat(13)}`]: 'invalid multibulk length',
   [`*1\r\n$${'0'.repeat(13)}`]: 'invalid bulk length',
-  [`${'b '.repeat(MAX_ARGUMENTS + 1)}\n`]: 'too many arguments in inline request',
   'ECHO "a\r\n': 'unbalanced quotes in request',
   'ECHO "a"b\r\n': 'unbalanced quotes in request',
-  ['a'.repeat(MAX_COMMAND_BYTES + 1)]: `a command may have at most ${MAX_COMMAND_BYTES} bytes`,
+  [`*1\r\n$70000\r\n${'a'.repeat(70_002)}`]: 'invalid CRLF in request',
 };
 
 for (const [text, reason] of Object.entries(MALFORMED)) {

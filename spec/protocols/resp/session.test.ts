@@ -215,7 +215,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
       'COMMAND INFO incrby nope',
       /^\*2 \*10 \$6 incrby :3 \*3 \+write \+denyoom \+fast :1 :1 :1 \*0 \*0 \*1 .* \*0 \$-1$/,
     ],
-    ['COMMAND INFO mset', / :1 :-1 :2 .* index :1 .* range .* lastkey :-1 \$7 keystep :2 /],
+    ['COMMAND INFO mset', / :1 :1 :2 .* index :1 .* range .* lastkey :-1 \$7 keystep :2 /],
     ['HELLO 3', /^%7/],
     ['COMMAND INFO eval', / ~5 .*\+movablekeys :0 :0 :0 .* index :2 .* keynumidx :0 \$8 firstkey :1 /],
   ],
@@ -239,7 +239,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
   ],
   'reports are verbatim strings in RESP3': [
     ['HELLO 3', /^%7/],
-    ['INFO cluster', '=34 txt:# Cluster cluster_enabled:0'],
+    ['INFO cluster', '=34 txt:# Cluster cluster_enabled:1'],
     ['CLIENT INFO', /^=\d+ txt:id=/],
     ['CLUSTER INFO', /^=\d+ txt:cluster_state/],
     ['CLUSTER NODES', '=4 txt:'],

@@ -70,7 +70,6 @@ const BUG_ADVICE = 'The node keeps running. This is a bug: please report it and 
 const EVICTED_ADVICE =
   'HTTP connections are buffering too much data. Look for clients that send slowly or do not read their responses.';
 const GRPC_ADVICE = 'Look for clients that leave calls unfinished or do not read their responses.';
-const OUTPUT_ADVICE = 'The client must read replies while it sends, or use shorter pipelines.';
 const REPAIR_ADVICE =
   'This node copies the counters from the other nodes, and then serves again. Check its disk, and see docs/operations.md#damaged-data.';
 const TRACE_ADVICE = 'The node keeps running, but tracing has stopped.';
@@ -397,10 +396,7 @@ function createServers(parts: ServerParts) {
           clients,
           security,
           durability: settings.durability,
-          onEviction: ({ limit, ...client }) =>
-            limit === 'output'
-              ? throttledLog('warn', 'redis output limit exceeded', { ...client, advice: OUTPUT_ADVICE })
-              : throttledLog('warn', 'redis memory limit exceeded', client),
+          log,
           onError,
         });
   const server = new HttpServer(handler, {

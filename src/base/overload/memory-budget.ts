@@ -11,12 +11,16 @@ export interface Consumer {
   readonly client: Holder | null;
   /** Bytes last reported. Only `MemoryBudget` changes it. */
   reportedBytes: number;
+  /** Gives up what it can without closing the connection, and returns the bytes that it still holds. */
+  shed?(): number;
   /** Closes the connection and frees its memory. */
   evict(): void;
 }
 
 /** Eviction frees a tenth of the budget, so that the connections aren't sorted again for every packet. */
 const LOW_WATERMARK = 0.9;
+/** What a connection is free to reject may fill this share, so that the rest is left for what it can't. */
+const OPTIONAL_SHARE = 3 / 4;
 /** The share of the budget that one token's orphaned scripts may hold before its new scripts are rejected. */
 const ORPHANED_SHARE = 1 / 8;
 /** The same for all of its scripts in flight, but only while Lua borrows from the budget. */
@@ -78,6 +82,11 @@ export class MemoryBudget {
     if (this.#total > this.#limit) this.#evict();
   }
 
+  /** Whether a connection should take on `bytes` more, if it has the choice. */
+  hasRoomFor(bytes: number): boolean {
+    return this.#total + bytes <= OPTIONAL_SHARE * this.#limit;
+  }
+
   /** Why `token` may not start another script, or null if it may. Unlike an eviction, that leaves no outcome unknown. */
   scriptRejection(token: string): string | null {
     const limit = this.#limit;
@@ -90,7 +99,7 @@ export class MemoryBudget {
 
   /**
    * Evicts the largest connections of the token that holds the most, starting with unauthenticated ones. Going by size
-   * alone would let many small connections push out another tenant's pipeline.
+   * alone would let many small connections push out another tenant's pipeline. A token's connections all shed before one is closed.
    */
   #evict(): void {
     const candidates = [...this.#consumers].filter(({ reportedBytes }) => reportedBytes > 0);
@@ -99,10 +108,20 @@ export class MemoryBudget {
       totals.set(client, (totals.get(client) ?? 0) + reportedBytes);
     const totalOf = ({ client }: Consumer) => totals.get(client) ?? 0;
     candidates.sort((a, b) => totalOf(b) - totalOf(a) || b.reportedBytes - a.reportedBytes);
-    for (const consumer of candidates) {
-      if (this.#total <= LOW_WATERMARK * this.#limit) break;
-      this.delete(consumer);
-      consumer.evict();
+    const hasFreedEnough = () => this.#total <= LOW_WATERMARK * this.#limit;
+    for (const ofToken of Map.groupBy(candidates, ({ client }) => client).values()) {
+      for (const consumer of ofToken) {
+        if (hasFreedEnough()) return;
+        const bytes = consumer.shed?.() ?? consumer.reportedBytes;
+        if (this.#consumers.has(consumer)) this.#total += bytes - consumer.reportedBytes;
+        consumer.reportedBytes = bytes;
+      }
+      for (const consumer of ofToken.sort((a, b) => b.reportedBytes - a.reportedBytes)) {
+        if (hasFreedEnough()) return;
+        if (consumer.reportedBytes === 0) break;
+        this.delete(consumer);
+        consumer.evict();
+      }
     }
   }
 }

@@ -57,6 +57,14 @@ function keysIn(table: CommandTable, args: readonly string[]): readonly string[]
   return count > 0 && count <= rest.length ? rest.slice(0, count) : [];
 }
 
+/**
+ * Only the first key. redis-py refuses to send a command whose keys at these positions are in different slots, although
+ * every node serves all slots. The key specification and GETKEYS cover all keys.
+ */
+function routingKeys({ keys: [first, , step] }: RespCommand): readonly number[] {
+  return [first, first, step];
+}
+
 /** https://redis.io/docs/latest/commands/command/ */
 function describe(name: string, info: RespCommand, version: Version): string {
   const none = set([], version);
@@ -64,7 +72,7 @@ function describe(name: string, info: RespCommand, version: Version): string {
     bulk(name.toLowerCase()),
     integer(info.arity),
     set(info.flags.map(simple), version),
-    ...info.keys.map(integer),
+    ...routingKeys(info).map(integer),
     // ACL categories and tips.
     none,
     none,

@@ -4,14 +4,23 @@ import { withoutAssurance } from '../../service/api/outcome.ts';
 import { immediate, type Prepared, replyTo } from './actions.ts';
 import { CommandError, excerpt } from './arguments.ts';
 import { type CommandContext, checkCount, errorReply, type RespCommand } from './definition.ts';
+import { SkippedCommand } from './parser.ts';
 import { QUEUED } from './reply.ts';
 import { isAuthenticated } from './server-commands.ts';
 import type { Session, Transaction } from './session.ts';
 import { COMMANDS } from './table.ts';
-import { authorize, checkBatchSize, enqueue } from './transactions.ts';
+import { abort, authorize, checkBatchSize, enqueue } from './transactions.ts';
 
 /** `args` is the command name followed by its arguments. An invalid command becomes an error reply with no actions. */
-export function prepare(args: readonly string[], session: Session, context: CommandContext): Prepared {
+export function prepare(
+  args: readonly string[] | SkippedCommand,
+  session: Session,
+  context: CommandContext,
+): Prepared {
+  if (args instanceof SkippedCommand) {
+    if (!isAuthenticated(session)) reportNoToken(session, context);
+    return rejection(new CommandError(args.error), session);
+  }
   let prepared: Prepared;
   try {
     prepared = plan(args, session, context);
@@ -37,7 +46,7 @@ function asRead(prepared: Prepared): Prepared {
 
 function rejection(thrown: unknown, session: Session): Prepared {
   const reply = errorReply(thrown);
-  if (session.transaction !== null) session.transaction.isBroken = true;
+  abort(session.transaction);
   return immediate(reply);
 }
 
@@ -47,13 +56,7 @@ function plan(args: readonly string[], session: Session, context: CommandContext
   if (command === undefined) throw unknownCommand(args);
   if (!command.checksOwnArity) checkCount(name, command.arity, args.length);
   if (!isAuthenticated(session) && !command.isPublic) {
-    context.access.reportFailure({
-      protocol: 'redis',
-      from: session.socket.remoteAddress,
-      secret: '',
-      name: null,
-      revoked: session.client?.name,
-    });
+    reportNoToken(session, context);
     throw new CommandError('NOAUTH Authentication required.');
   }
   if (command.isHandshake?.(args)) checkConnectable(session, context);
@@ -65,6 +68,16 @@ function plan(args: readonly string[], session: Session, context: CommandContext
   // Otherwise a queued command would keep its whole packet alive.
   const prepared = command.prepare(transaction === null ? args : args.map(ownString), session, context);
   return admit(prepared, args, session, transaction, context);
+}
+
+function reportNoToken({ socket, client }: Session, { access }: CommandContext): void {
+  access.reportFailure({
+    protocol: 'redis',
+    from: socket.remoteAddress,
+    secret: '',
+    name: null,
+    revoked: client?.name,
+  });
 }
 
 /** Not ERR, which phpredis turns into `false`, so that Laravel's limiter would silently admit everything. */

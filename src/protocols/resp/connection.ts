@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { MAX_OUTPUT_BYTES, MAX_PIPELINED } from '../../base/limits.ts';
 import { receive } from '../../base/net/sockets.ts';
+import type { Log } from '../../base/observe/log.ts';
 import { type Gate, MAX_SINGLE_COST, type Ticket } from '../../base/overload/gate.ts';
 import { type Consumer, OVERHEAD_BYTES, STRING_BYTES } from '../../base/overload/memory-budget.ts';
 import { type Scheduler, TimeSlice } from '../../base/overload/scheduler.ts';
@@ -12,6 +13,7 @@ import {
   type ActionTarget,
   failureOf,
   hasNoScript,
+  immediate,
   isOneRequest,
   type Prepared,
   replyTo,
@@ -20,16 +22,19 @@ import {
 } from './actions.ts';
 import { prepare } from './commands.ts';
 import type { CommandContext } from './definition.ts';
+import { type ErrorLog, type Origin, UNPARSED } from './error-log.ts';
 import { inGrantedLanes, mayJoin } from './guests.ts';
 import type { Caller, Increments } from './increments.ts';
 import { CommandOrder, NO_ACTIONS, type Ordered } from './order.ts';
-import { Output } from './output.ts';
-import { CommandReader, ProtocolError } from './parser.ts';
+import { Output, TOO_MANY_UNREAD } from './output.ts';
+import { CommandReader, ProtocolError, SkippedCommand } from './parser.ts';
 import { error, type Progress } from './reply.ts';
+import { ReplyQueue, type Unanswered } from './reply-queue.ts';
 import { ScriptCaller, type ScriptRunner } from './scripts/runner.ts';
+import { ScriptUsage } from './scripts/usage.ts';
 import { isAuthenticated } from './server-commands.ts';
 import { createSession, type Session } from './session.ts';
-import { lateRejection } from './transactions.ts';
+import { abort, lateRejection, passOver } from './transactions.ts';
 
 /** Operations in flight on one Redis connection. A command with more keys runs in several batches. */
 export const MAX_OPERATIONS_IN_FLIGHT = 1_024;
@@ -37,8 +42,8 @@ export const MAX_OPERATIONS_IN_FLIGHT = 1_024;
 const MAX_IN_FLIGHT_BYTES = 524_288;
 /** The node stops reading from a blocked Redis connection once it has this much unparsed input. */
 const READ_AHEAD_BYTES = 16_384;
-/** The limit on unread output before AUTH. */
-const MAX_UNAUTHENTICATED_OUTPUT_BYTES = 65_536;
+/** The unread output that a connection may have before AUTH, or when memory is short. */
+const MIN_OUTPUT_BYTES = 65_536;
 /**
  * The extra units of an INCR that needs a vote of its own. Shorter turns let the nodes work on different batches at the
  * same time, instead of passing one large batch around.
@@ -48,23 +53,11 @@ const WORK_PER_INCREMENT = 7;
 const TCP_KEEP_ALIVE_MS = 300_000;
 /** Parsing, hashing or formatting this many bytes costs about one unit of work. */
 const BYTES_PER_UNIT = 128;
-/** How long the replies to a batch wait for its last one. A write costs about as much as an increment. */
-const MAX_BATCH_DELAY_MS = 10;
 /** Estimated bytes of one reply to a repeated increment, before the replies are joined. */
 const INTEGER_REPLY_BYTES = 64;
 const SHED = failureOf(OVERLOADED);
-
-/**
- * Why the node closed a connection: its unread replies exceeded the `output` limit, or all connections exceeded the
- * `total` one.
- */
-export interface Eviction {
-  readonly limit: 'output' | 'total';
-  readonly address: string;
-  /** The name of the client's token, if it has one. */
-  readonly token: string | undefined;
-  readonly bytes: number;
-}
+const NO_MEMORY =
+  'NOREPLICAS this node has too little memory left for such a large command; nothing was changed';
 
 interface RespConnectionOptions extends CommandContext {
   readonly increments: Increments;
@@ -76,21 +69,18 @@ interface RespConnectionOptions extends CommandContext {
   /** Called when the connection gets its first command in flight, and when it has none left. */
   readonly busy: (socket: Socket) => void;
   readonly idle: (socket: Socket) => void;
-  readonly onEviction: (eviction: Eviction) => void;
+  readonly errors: ErrorLog;
+  /** Throttled. */
+  readonly log: Log;
   readonly onError: (error: unknown) => void;
 }
 
-/** A command whose reply has not been written. `reply` is null until it is known. */
-interface WaitingCommand extends Caller, Ordered {
-  /** The command's share of `#inFlightBytes`. */
-  bytes: number;
+interface WaitingCommand extends Unanswered, Caller, Ordered, Origin {
   /** Set from when its actions are known until it starts. */
   prepared: Prepared | null;
   /** The session's settings when the command arrived. Later commands may change them before it starts. */
   readonly client: Client;
   readonly readsLocally: boolean;
-  /** Whether it is MULTI, or was queued by it. */
-  readonly isQueued: boolean;
   ticket: Ticket | null;
 }
 
@@ -108,7 +98,7 @@ interface RunningCommand {
  * SCAN, and runs alone. Replies are sent in command order.
  *
  * Unread replies don't pause the connection, because some clients write a whole pipeline before they read. They are
- * buffered up to MAX_OUTPUT_BYTES. All other memory is bounded by pausing the socket.
+ * buffered up to MAX_OUTPUT_BYTES, and further commands wait, or are rejected if the client reads nothing. All other memory is bounded by pausing the socket.
  */
 export class RespConnection implements Consumer {
   reportedBytes = 0;
@@ -119,6 +109,7 @@ export class RespConnection implements Consumer {
   readonly #output: Output;
   readonly #timeSlice: TimeSlice;
   readonly #caller: ScriptCaller;
+  readonly #scriptUsage: ScriptUsage;
   /** A command that starts once all earlier ones have finished. */
   #blocked: readonly string[] | null = null;
   /** No other command starts until this one has submitted its actions and finished its work. */
@@ -128,35 +119,20 @@ export class RespConnection implements Consumer {
   #gated: WaitingCommand | null = null;
   /** The memory that the job's work last reported. */
   #workBytes = 0;
-  readonly #waiting: WaitingCommand[] = [];
-  readonly #order = new CommandOrder(this.#waiting, mayJoin);
+  readonly #replies = new ReplyQueue<WaitingCommand>({
+    inspect: (waiting, reply) => this.#options.errors.inspect(this.#session, waiting, reply),
+    write: (replies) => this.#write(replies),
+  });
+  readonly #order = new CommandOrder(this.#replies.commands, mayJoin);
   /** The token of the commands in flight. */
   #client: Client | null = null;
-  /** How many entries of `#waiting` have been moved to `#replies`. */
-  #collected = 0;
   #actionsInFlight = 0;
-  /** Estimated memory of `#waiting`. It includes all input since the oldest command, since arguments reference it. */
-  #inFlightBytes = 0;
   /** The parser's position after the last command that was accepted. */
   #position = 0;
   /** No later command is parsed until this one's script and key are known. */
   #isLookingUp = false;
   /** A command whose lookup has finished. */
   #found: { readonly waiting: WaitingCommand; readonly prepared: Prepared } | null = null;
-  /** The token of the scripts in flight, if any, and the bytes that were reported for it: in all, and as orphaned. */
-  #scriptToken: string | null = null;
-  #scriptBytes = 0;
-  #orphanedBytes = 0;
-  #replies = '';
-  /** False while `#replies` only acknowledges queued commands, which no client needs before the reply to its EXEC. */
-  #isReplyDue = false;
-  /**
-   * Whether all commands in flight are increments that arrived together, and nothing has arrived since. That suggests
-   * a single caller who needs all the replies. They take several rounds on contended counters, but share one write.
-   */
-  #isBatch = false;
-  #timer: NodeJS.Timeout | null = null;
-  #isWriteScheduled = false;
   /** The client has half-closed the connection. The commands that it already sent still run. */
   #isHalfClosed = false;
   /** No more commands are accepted. */
@@ -167,14 +143,15 @@ export class RespConnection implements Consumer {
     this.#options = options;
     this.#session = createSession(options.access.anonymous, socket);
     this.#caller = new ScriptCaller(this.#session.id, () => this.#checkMemory());
-    this.#output = new Output(socket, () => this.#checkMemory());
+    this.#scriptUsage = new ScriptUsage(options.memory);
+    this.#output = new Output(socket, () => this.#serve());
     this.#timeSlice = new TimeSlice(options.scheduler, () => this.#serve());
     options.memory.add(this);
     options.totals.connections += 1;
     socket.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS);
     receive(socket, (bytes) => {
       if (this.#hasEnded) return;
-      this.#isBatch = !this.isBusy;
+      this.#replies.isBatch = !this.isBusy;
       this.#reader.push(bytes.toString('latin1'));
       this.#serve();
     });
@@ -184,7 +161,7 @@ export class RespConnection implements Consumer {
     });
     socket.on('close', () => {
       this.#output.discard();
-      for (const waiting of this.#waiting) waiting.reply &&= '';
+      for (const waiting of this.#replies.commands) waiting.reply &&= '';
       // A DEL or EXEC that has started still submits its remaining actions.
       if (this.#job?.waiting.actions[0]?.type === 'read') this.#dropJob();
       this.end();
@@ -212,7 +189,7 @@ export class RespConnection implements Consumer {
   }
 
   get isBusy(): boolean {
-    return this.#waiting.length > 0;
+    return this.#replies.commands.length > 0;
   }
 
   /** Accepts no more commands, and closes the connection once all replies are written. */
@@ -221,11 +198,17 @@ export class RespConnection implements Consumer {
     this.#serve();
   };
 
-  evict(limit: Eviction['limit'] = 'total'): void {
+  shed(): number {
+    this.#reader.shed(NO_MEMORY);
+    abort(this.#session.transaction, 'a lack of memory');
+    return this.#bytes();
+  }
+
+  evict(): void {
     const socket = this.#socket;
     const address = `${socket.remoteAddress}:${socket.remotePort}`;
-    const eviction = { limit, address, token: this.client?.name || undefined, bytes: this.#bytes() };
-    if (!socket.destroyed) this.#options.onEviction(eviction);
+    const eviction = { address, token: this.client?.name || undefined, bytes: this.#bytes() };
+    if (!socket.destroyed) this.#options.log('warn', 'redis memory limit exceeded', eviction);
     this.#options.memory.delete(this);
     this.#caller.isEvicted = true;
     this.#stopReading();
@@ -256,15 +239,17 @@ export class RespConnection implements Consumer {
       try {
         this.#step();
       } catch (thrown) {
-        this.#fail(this.#job?.waiting ?? this.#expect(), thrown);
+        this.#fail(this.#job?.waiting ?? this.#expect(UNPARSED), thrown);
       }
     }
     const reader = this.#reader;
     if (reader.unread > READ_AHEAD_BYTES && reader.hasInput) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
-    this.#reply();
+    this.#replies.collect();
     this.#checkMemory();
     if (this.isBusy || this.#timeSlice.isQueued || !(this.#hasEnded || this.#isHalfClosed)) return;
+    // Commands that wait for the client to read still get their replies.
+    if (this.#blocked !== null || reader.hasInput) return;
     this.#stopReading();
     if (!this.#socket.destroyed) this.#output.end();
   }
@@ -274,9 +259,19 @@ export class RespConnection implements Consumer {
     if (this.#gated !== null) return this.#gated.ticket?.state !== 'waiting';
     if (this.#order.hasReady || this.#found !== null) return !this.#socket.destroyed;
     if (this.#hasEnded || this.#isLookingUp) return false;
+    if (this.#blocked === null && !this.#reader.hasInput) return false;
+    // Rejections bypass the queue of replies, so that must be empty first.
+    if (this.#hasTooManyUnread())
+      return !this.isBusy && (this.#output.isRejecting || this.#output.hasStalled());
     if (this.#blocked !== null) return !this.isBusy;
-    const isFull = this.#order.size >= MAX_PIPELINED || this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES;
-    return !isFull && this.#reader.hasInput;
+    return this.#order.size < MAX_PIPELINED && this.#replies.commandBytes < MAX_IN_FLIGHT_BYTES;
+  }
+
+  /** The limit shrinks with the memory that is left, so that many such clients don't exhaust it together. */
+  #hasTooManyUnread(): boolean {
+    const { bytes, isRejecting } = this.#output;
+    if (isRejecting || bytes <= MIN_OUTPUT_BYTES) return isRejecting;
+    return this.client === null || bytes > MAX_OUTPUT_BYTES || !this.#options.memory.hasRoomFor(bytes);
   }
 
   #step(): void {
@@ -305,35 +300,17 @@ export class RespConnection implements Consumer {
       this.#blocked === null
         ? 0
         : this.#reader.consumed - this.#position + STRING_BYTES * this.#blocked.length;
-    const replies = this.#caller.bytes + this.#replies.length + this.#output.bytes;
-    return this.#reader.bytes + blocked + queued + this.#inFlightBytes + this.#workBytes + replies;
+    const replies = this.#caller.bytes + this.#replies.bytes + this.#output.bytes;
+    return this.#reader.bytes + blocked + queued + this.#workBytes + replies;
   }
 
   #checkMemory(): void {
     const { memory } = this.#options;
-    const limit = this.client === null ? MAX_UNAUTHENTICATED_OUTPUT_BYTES : MAX_OUTPUT_BYTES;
     const isFinished =
       (this.#job ?? this.#gated) === null && this.#actionsInFlight === 0 && !this.#isLookingUp;
-    this.#reportScripts(isFinished ? 0 : this.#inFlightBytes);
+    this.#scriptUsage.report(isFinished ? 0 : this.#replies.commandBytes, this.#socket.destroyed);
     if (this.#socket.destroyed && isFinished) memory.delete(this);
-    else if (this.#output.bytes > limit) this.evict('output');
     else memory.report(this, this.#bytes());
-  }
-
-  #reportScripts(bytes: number): void {
-    if (this.#scriptToken === null) return;
-    const { scripts, orphaned } = this.#options.memory;
-    scripts.add(this.#scriptToken, bytes - this.#scriptBytes);
-    this.#scriptBytes = bytes;
-    if (!this.#socket.destroyed) return;
-    orphaned.add(this.#scriptToken, bytes - this.#orphanedBytes);
-    this.#orphanedBytes = bytes;
-  }
-
-  #setScriptToken(token: string | null): void {
-    if (token === this.#scriptToken) return;
-    this.#reportScripts(0);
-    this.#scriptToken = token;
   }
 
   #parseNext(): void {
@@ -342,16 +319,28 @@ export class RespConnection implements Consumer {
     const args = this.#blocked ?? reader.next(isAuthenticated(this.#session));
     this.#blocked = null;
     if (args === null) return;
-    this.#timeSlice.spend(1 + (args.length >> 2) + Math.floor((reader.consumed - before) / BYTES_PER_UNIT));
-    if (args.length > 0) this.#accept(args);
+    const words = args instanceof SkippedCommand ? [''] : args;
+    this.#timeSlice.spend(1 + (words.length >> 2) + Math.floor((reader.consumed - before) / BYTES_PER_UNIT));
+    const name = words[0];
+    if (name === undefined) return;
+    if (this.#hasTooManyUnread()) this.#rejectUnread(name);
+    else this.#accept(args, words);
   }
 
-  #accept(args: readonly string[]): void {
+  #rejectUnread(name: string): void {
+    passOver(name, this.#session);
+    this.#position = this.#reader.consumed;
+    if (!this.#output.isRejecting) this.#options.errors.inspect(this.#session, UNPARSED, TOO_MANY_UNREAD);
+    this.#output.reject();
+  }
+
+  /** `args` stands in for a `command` that was skipped. */
+  #accept(command: readonly string[] | SkippedCommand, args: readonly string[]): void {
     const { transaction } = this.#session;
-    const prepared = prepare(args, this.#session, this.#options);
+    const prepared = prepare(command, this.#session, this.#options);
     const { actions } = prepared;
     const isIncrement = actions[0]?.type === 'increment';
-    this.#isBatch &&= isIncrement;
+    this.#replies.isBatch &&= isIncrement;
     this.#timeSlice.spend(actions.length >> 2);
     // A node preserves the order only among the requests of one token.
     const client = actions.length > 0 || prepared.lookUp !== undefined ? this.#session.client : this.#client;
@@ -363,20 +352,30 @@ export class RespConnection implements Consumer {
       return;
     }
     this.#client = client;
-    if (!this.isBusy) this.#setScriptToken(null);
-    if (prepared.lookUp !== undefined || !hasNoScript(actions))
-      this.#setScriptToken((this.#session.client as Client).name);
+    const hasScript = prepared.lookUp !== undefined || !hasNoScript(actions);
+    if (hasScript) this.#scriptUsage.setToken((this.#session.client as Client).name);
+    else if (!this.isBusy) this.#scriptUsage.setToken(null);
     // An increment is submitted together with any identical ones that directly follow it. Under a policy, each
     // is an operation of its own, so each must count toward MAX_PIPELINED.
     const mayRepeat = isIncrement && this.#options.service.policyOf((actions[0] as Action).counter) === null;
-    const waiting = this.#expect(mayRepeat ? 1 + this.#reader.skipRepeats() : 1);
+    const origin = { name: args[0] as string, isExec: prepared.commands !== undefined, hasScript };
+    const waiting = this.#expect(origin, mayRepeat ? 1 + this.#reader.skipRepeats() : 1);
     this.#options.totals.commands += waiting.count;
     // EXEC takes over the memory of its transaction.
     const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
-    if (isIncrement) this.#charge(waiting, INTEGER_REPLY_BYTES * waiting.count);
-    else this.#charge(waiting, queued ?? OVERHEAD_BYTES * actions.length + STRING_BYTES * args.length);
-    this.#dispatch(waiting, prepared);
+    if (isIncrement) this.#replies.charge(waiting, INTEGER_REPLY_BYTES * waiting.count);
+    else
+      this.#replies.charge(waiting, queued ?? OVERHEAD_BYTES * actions.length + STRING_BYTES * args.length);
+    this.#dispatch(waiting, this.#ifMemoryAllows(waiting, prepared));
     if (this.#session.isOver) this.#stopReading();
+  }
+
+  /** Once a command has started, its memory can only be freed by closing the connection. */
+  #ifMemoryAllows(waiting: WaitingCommand, prepared: Prepared): Prepared {
+    if (waiting.bytes <= MAX_IN_FLIGHT_BYTES || prepared.actions.length <= 1) return prepared;
+    if (this.#options.memory.hasRoomFor(this.#bytes() - this.reportedBytes)) return prepared;
+    this.#replies.charge(waiting, OVERHEAD_BYTES - waiting.bytes);
+    return immediate(error(NO_MEMORY));
   }
 
   #dispatch(waiting: WaitingCommand, prepared: Prepared): void {
@@ -396,7 +395,7 @@ export class RespConnection implements Consumer {
 
   #replyImmediately(waiting: WaitingCommand, reply: string): void {
     waiting.reply = reply;
-    this.#charge(waiting, reply.length);
+    this.#replies.charge(waiting, reply.length);
     this.#timeSlice.spend(1 + Math.floor(reply.length / BYTES_PER_UNIT));
   }
 
@@ -531,11 +530,11 @@ export class RespConnection implements Consumer {
       const results = this.#socket.destroyed
         ? all.map((result, at) => (actions[at]?.type === 'script' ? { ...result, reply: '' } : result))
         : all;
-      for (const { reply } of results) this.#charge(waiting, reply.length);
+      for (const { reply } of results) this.#replies.charge(waiting, reply.length);
       done(results);
       this.#onActionsDone(actions.length);
       // A script's reply can be far larger than its command, and may have to wait for earlier replies.
-      if (this.#inFlightBytes > 2 * MAX_IN_FLIGHT_BYTES) this.#checkMemory();
+      if (this.#replies.commandBytes > 2 * MAX_IN_FLIGHT_BYTES) this.#checkMemory();
     });
   }
 
@@ -544,7 +543,7 @@ export class RespConnection implements Consumer {
     this.#finish(waiting);
   }
 
-  #resume({ steps }: RunningCommand): void {
+  #resume({ waiting, steps }: RunningCommand): void {
     const { done, value } = steps.next();
     if (done) {
       this.#job = null;
@@ -553,9 +552,7 @@ export class RespConnection implements Consumer {
     else if (typeof value === 'number') this.#timeSlice.spend(value);
     else if (typeof value === 'object') this.#workBytes = value.bytes;
     else {
-      // A multi-turn command runs alone, so no earlier reply is outstanding.
-      this.#replies += value;
-      this.#isReplyDue = true;
+      this.#replies.append(waiting, value);
       this.#timeSlice.spend(1 + Math.floor(value.length / BYTES_PER_UNIT));
     }
   }
@@ -568,9 +565,12 @@ export class RespConnection implements Consumer {
     queueMicrotask(() => this.#serve());
   }
 
-  #expect(count = 1): WaitingCommand {
+  #expect({ name, isExec, hasScript }: Origin, count = 1): WaitingCommand {
     const { client, readsLocally, transaction } = this.#session;
     const waiting: WaitingCommand = {
+      name,
+      isExec,
+      hasScript,
       reply: null,
       count,
       onReply: this.#finish,
@@ -586,15 +586,10 @@ export class RespConnection implements Consumer {
       ticket: null,
     };
     const { consumed } = this.#reader;
-    this.#charge(waiting, OVERHEAD_BYTES + consumed - this.#position);
+    this.#replies.charge(waiting, OVERHEAD_BYTES + consumed - this.#position);
     this.#position = consumed;
-    if (this.#waiting.push(waiting) === 1) this.#options.busy(this.#socket);
+    if (this.#replies.commands.push(waiting) === 1) this.#options.busy(this.#socket);
     return waiting;
-  }
-
-  #charge(waiting: WaitingCommand, bytes: number): void {
-    waiting.bytes += bytes;
-    this.#inFlightBytes += bytes;
   }
 
   #release(waiting: WaitingCommand): void {
@@ -608,46 +603,14 @@ export class RespConnection implements Consumer {
     this.#order.finish(waiting);
     // Defer this, because the engine may be in the middle of delivering results.
     if (!hadReady && this.#order.hasReady) queueMicrotask(() => this.#serve());
-    this.#reply();
+    this.#replies.collect();
   };
 
-  /** Collects finished replies in order. A microtask writes them, so that those of one round share a write. */
-  #reply(): void {
-    let next = this.#waiting[this.#collected];
-    while (next !== undefined && next.reply !== null) {
-      this.#replies += next.reply;
-      this.#collected += 1;
-      this.#isReplyDue ||= !next.isQueued || this.#collected === this.#waiting.length;
-      next = this.#waiting[this.#collected];
-    }
-    if (!this.#isReplyDue || this.#isWriteScheduled) return;
-    if (this.#timer !== null && this.#isMidBatch()) return;
-    this.#isWriteScheduled = true;
-    queueMicrotask(this.#writeOrWait);
-  }
-
-  #isMidBatch(): boolean {
-    return this.#isBatch && this.#collected < this.#waiting.length;
-  }
-
-  readonly #writeOrWait = (): void => {
-    this.#isWriteScheduled = false;
-    if (this.#isMidBatch()) this.#timer ??= setTimeout(this.#write, MAX_BATCH_DELAY_MS);
-    else this.#write();
-  };
-
-  readonly #write = (): void => {
-    const socket = this.#socket;
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
-    this.#isReplyDue = false;
-    if (this.#replies !== '' && !socket.destroyed) this.#output.write(this.#replies);
-    this.#replies = '';
-    for (const { bytes } of this.#waiting.splice(0, this.#collected)) this.#inFlightBytes -= bytes;
-    this.#collected = 0;
-    if (!this.isBusy) this.#options.idle(socket);
+  #write(replies: string): void {
+    if (replies !== '' && !this.#socket.destroyed) this.#output.write(replies);
+    if (!this.isBusy) this.#options.idle(this.#socket);
     this.#serve();
-  };
+  }
 }
 
 function areReads(actions: readonly Action[]): boolean {

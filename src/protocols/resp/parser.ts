@@ -1,11 +1,46 @@
 /** Parses RESP commands from strings with one character per byte. */
-import { MAX_ARGUMENTS, MAX_COMMAND_BYTES } from '../../base/limits.ts';
+import { MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_COMMAND_BYTES, MAX_INLINE_BYTES } from '../../base/limits.ts';
 import { STRING_BYTES } from '../../base/overload/memory-budget.ts';
 import { ByteQueue } from './byte-queue.ts';
 
-/** The limits on a command before AUTH, as in Redis. */
-const MAX_UNAUTHENTICATED_BYTES = 16_384;
-const MAX_UNAUTHENTICATED_ARGUMENTS = 10;
+interface Limits {
+  readonly arguments: number;
+  readonly argumentBytes: number;
+  readonly bytes: number;
+  readonly inlineBytes: number;
+  /** The error for a command that exceeds `limit`. */
+  readonly error: (limit: string) => string;
+}
+
+const AUTHENTICATED: Limits = {
+  arguments: MAX_ARGUMENTS,
+  argumentBytes: MAX_ARGUMENT_BYTES,
+  bytes: MAX_COMMAND_BYTES,
+  inlineBytes: MAX_INLINE_BYTES,
+  error: (limit) => `ERR ${limit}; nothing was changed`,
+};
+
+/** The limits before AUTH are those of Redis. */
+const UNAUTHENTICATED: Limits = {
+  arguments: 10,
+  argumentBytes: 16_384,
+  bytes: 16_384,
+  inlineBytes: 16_384,
+  error: () => 'NOAUTH Authentication required.',
+};
+
+/** Longer lengths are not part of the protocol. */
+const MAX_ARRAY_LENGTH = 2 ** 31 - 1;
+const MAX_BULK_LENGTH = 512 * 2 ** 20;
+
+/** A well-formed command that was read to its end without being kept. */
+export class SkippedCommand {
+  readonly error: string;
+
+  constructor(error: string) {
+    this.error = error;
+  }
+}
 
 /** The input can't be split into commands after this error, so the connection must be closed. */
 export class ProtocolError extends Error {
@@ -20,6 +55,9 @@ const MAX_LENGTH_DIGITS = 10;
 /**
  * Splits one connection's input into commands. It takes linear time however the input is fragmented: parsed arguments
  * are kept, and packets are only queued until they complete the next argument or line.
+ *
+ * A command that exceeds a limit is skipped. Closing the connection instead would make clients resend the commands before
+ * it, which have already run.
  */
 export class CommandReader {
   /** The input being parsed, one character per byte. Arguments are slices of it, and keep all of it alive. */
@@ -35,7 +73,11 @@ export class CommandReader {
   /** How many unread bytes it takes to make progress. A newline also does while `#needsNewline` is set. */
   #needed = 1;
   #needsNewline = false;
-  /** Bytes of all commands returned or skipped so far. */
+  /** Set while the current command is being skipped. */
+  #skipped: SkippedCommand | null = null;
+  /** How much of the argument that is being skipped has yet to arrive, including its CRLF. */
+  #bytesToSkip = 0;
+  /** Bytes of all commands whose arguments were returned so far, and of their repeats. */
   consumed = 0;
 
   /** Bytes received but not parsed yet. */
@@ -50,7 +92,7 @@ export class CommandReader {
 
   /** Estimated memory in use, in bytes. */
   get bytes(): number {
-    const partial = this.#missing > 0 ? STRING_BYTES * this.#args.length - Math.min(0, this.#start) : 0;
+    const partial = this.#args.length > 0 ? STRING_BYTES * this.#args.length - Math.min(0, this.#start) : 0;
     return this.#text.length + this.#queue.capacity + partial;
   }
 
@@ -65,19 +107,24 @@ export class CommandReader {
    * Returns the next command, name first, or null if it is incomplete. An empty line yields no arguments and gets no
    * reply. Limits are much lower before authentication, as in Redis. Throws a ProtocolError.
    */
-  next(isAuthenticated: boolean): string[] | null {
+  next(isAuthenticated: boolean): string[] | SkippedCommand | null {
+    const limits = isAuthenticated ? AUTHENTICATED : UNAUTHENTICATED;
     while (this.hasInput) {
       if (this.#text.length - this.#at < this.#needed || this.#needsNewline) this.#refill();
       this.#needed = 1;
       this.#needsNewline = false;
       if (this.#missing === 0) this.#start = this.#at;
-      const isArray = this.#missing > 0 || this.#text.charCodeAt(this.#at) === ASTERISK;
-      const args = isArray ? this.#readArray(isAuthenticated) : this.#readLine(isAuthenticated);
+      const isArray =
+        this.#missing > 0 || (this.#skipped === null && this.#text.charCodeAt(this.#at) === ASTERISK);
+      const args = isArray ? this.#readArray(limits) : this.#readLine(limits);
+      const skipped = this.#skipped;
       if (args !== null) {
-        this.consumed += this.#at - this.#start;
+        if (skipped === null) this.consumed += this.#at - this.#start;
+        this.#skipped = null;
         this.#releaseText();
-        return args;
+        return skipped ?? args;
       }
+      if (skipped !== null) this.#releaseText();
       if (this.#needsNewline && this.#queue.length > 0) this.#needed = 1;
     }
     return null;
@@ -101,12 +148,27 @@ export class CommandReader {
     return skipped / length;
   }
 
+  /** Skips the command that has partly arrived, if there is one, to free its memory. It will be rejected with `error`. */
+  shed(error: string): void {
+    if (this.#missing === 0 && !this.#needsNewline) return;
+    const isIncomplete = !this.hasInput;
+    this.#skip(error);
+    this.#needed = 1;
+    if (isIncomplete) this.next(true);
+  }
+
+  #skip(error: string): void {
+    this.#skipped ??= new SkippedCommand(error);
+    this.#args = [];
+  }
+
   /** Discards all input. */
   clear(): void {
     this.#replaceText('');
     this.#queue.clear();
     this.#args = [];
     this.#missing = 0;
+    this.#needsNewline = false;
   }
 
   #refill(): void {
@@ -127,39 +189,72 @@ export class CommandReader {
     this.#at = 0;
   }
 
-  #readArray(isAuthenticated: boolean): string[] | null {
-    const text = this.#text;
+  #readArray(limits: Limits): string[] | null {
     if (this.#missing === 0) {
       const count = this.#readLength('invalid multibulk length');
       if (count === null) return null;
-      if (count > MAX_ARGUMENTS) throw new ProtocolError('invalid multibulk length');
-      if (!isAuthenticated && count > MAX_UNAUTHENTICATED_ARGUMENTS)
-        throw new ProtocolError('unauthenticated multibulk length');
+      if (count > MAX_ARRAY_LENGTH) throw new ProtocolError('invalid multibulk length');
+      if (count > limits.arguments) this.#skip(tooManyArguments(limits));
       this.#missing = Math.max(0, count);
     }
-    const args = this.#args;
     for (; this.#missing > 0; this.#missing -= 1) {
-      const at = this.#at;
-      if (at === text.length) return null;
-      if (text.charCodeAt(at) !== DOLLAR) throw new ProtocolError(`expected '$', got '${text[at]}'`);
-      const length = this.#readLength('invalid bulk length');
-      if (length === null) return null;
-      if (length < 0 || length > MAX_COMMAND_BYTES) throw new ProtocolError('invalid bulk length');
-      const begin = this.#at;
-      const end = begin + length + 2;
-      checkSize(end - this.#start, isAuthenticated, 'bulk');
-      if (end > text.length) {
-        this.#at = at;
-        this.#needed = end - at;
-        return null;
-      }
-      if (text.charCodeAt(end - 2) !== CR || text.charCodeAt(end - 1) !== LF)
-        throw new ProtocolError('invalid CRLF in request');
-      args.push(text.slice(begin, begin + length));
-      this.#at = end;
+      const isComplete = this.#bytesToSkip > 0 ? this.#skipArgument() : this.#readArgument(limits);
+      if (!isComplete) return null;
     }
+    const args = this.#args;
     this.#args = [];
     return args;
+  }
+
+  /** Returns false if the argument is incomplete. */
+  #readArgument(limits: Limits): boolean {
+    const text = this.#text;
+    const at = this.#at;
+    if (at === text.length) return false;
+    if (text.charCodeAt(at) !== DOLLAR) throw new ProtocolError(`expected '$', got '${text[at]}'`);
+    const length = this.#readLength('invalid bulk length');
+    if (length === null) return false;
+    if (length < 0 || length > MAX_BULK_LENGTH) throw new ProtocolError('invalid bulk length');
+    const begin = this.#at;
+    const end = begin + length + 2;
+    if (this.#skipped === null) {
+      if (length > limits.argumentBytes) this.#skip(tooLong(limits, 'an argument', limits.argumentBytes));
+      else if (end - this.#start > limits.bytes) this.#skip(tooLong(limits, 'a command', limits.bytes));
+    }
+    if (this.#skipped !== null) {
+      this.#bytesToSkip = length + 2;
+      return this.#skipArgument();
+    }
+    if (end > text.length) {
+      this.#at = at;
+      this.#needed = end - at;
+      return false;
+    }
+    this.#endArgument(end);
+    this.#args.push(text.slice(begin, begin + length));
+    return true;
+  }
+
+  /** Discards as much of an argument as has arrived. Returns false if there is more. */
+  #skipArgument(): boolean {
+    const available = this.#text.length - this.#at;
+    if (available >= this.#bytesToSkip) {
+      this.#endArgument(this.#at + this.#bytesToSkip);
+      this.#bytesToSkip = 0;
+      return true;
+    }
+    // The CRLF is checked in one piece.
+    const discarded = Math.min(available, this.#bytesToSkip - 2);
+    this.#at += discarded;
+    this.#bytesToSkip -= discarded;
+    this.#needed = available - discarded + 1;
+    return false;
+  }
+
+  #endArgument(end: number): void {
+    if (this.#text.charCodeAt(end - 2) !== CR || this.#text.charCodeAt(end - 1) !== LF)
+      throw new ProtocolError('invalid CRLF in request');
+    this.#at = end;
   }
 
   /** Consumes a line like `$12` and returns its number, or null if the line is incomplete. */
@@ -183,28 +278,39 @@ export class CommandReader {
   }
 
   /** An inline command, as a person types it: words or quoted strings. */
-  #readLine(isAuthenticated: boolean): string[] | null {
+  #readLine(limits: Limits): string[] | null {
     const text = this.#text;
-    const end = text.indexOf('\n', this.#at);
-    checkSize((end < 0 ? text.length : end + 1) - this.#at, isAuthenticated, 'inline');
-    if (end < 0) {
-      this.#needed = 1 + (isAuthenticated ? MAX_COMMAND_BYTES : MAX_UNAUTHENTICATED_BYTES);
+    const newline = text.indexOf('\n', this.#at);
+    const end = newline < 0 ? text.length : newline + 1;
+    if (end - this.#at > limits.inlineBytes)
+      this.#skip(tooLong(limits, 'an inline command', limits.inlineBytes));
+    if (this.#skipped !== null) {
+      this.#at = end;
+      return newline < 0 ? null : [];
+    }
+    if (newline < 0) {
+      this.#needed = 1 + limits.inlineBytes;
       this.#needsNewline = true;
       return null;
     }
-    const line = text.slice(this.#at, text[end - 1] === '\r' ? end - 1 : end);
+    const line = text.slice(this.#at, text[newline - 1] === '\r' ? newline - 1 : newline);
     // Any web page can make a browser send an HTTP request to this port, with commands in its body.
     if (HTTP.test(line)) throw new ProtocolError('this port does not serve HTTP');
-    this.#at = end + 1;
-    return wordsOf(line, isAuthenticated ? MAX_ARGUMENTS : MAX_UNAUTHENTICATED_ARGUMENTS);
+    this.#at = end;
+    const words = wordsOf(line, limits.arguments + 1);
+    if (words.length > limits.arguments) this.#skip(tooManyArguments(limits));
+    else if (words.some(({ length }) => length > limits.argumentBytes))
+      this.#skip(tooLong(limits, 'an argument', limits.argumentBytes));
+    return words;
   }
 }
 
-function checkSize(bytes: number, isAuthenticated: boolean, kind: 'bulk' | 'inline'): void {
-  if (bytes <= MAX_UNAUTHENTICATED_BYTES) return;
-  if (!isAuthenticated) throw new ProtocolError(`unauthenticated ${kind} length`);
-  if (bytes > MAX_COMMAND_BYTES)
-    throw new ProtocolError(`a command may have at most ${MAX_COMMAND_BYTES} bytes`);
+function tooManyArguments(limits: Limits): string {
+  return limits.error(`a command may have at most ${limits.arguments} arguments`);
+}
+
+function tooLong(limits: Limits, what: string, bytes: number): string {
+  return limits.error(`${what} may have at most ${bytes} bytes`);
 }
 
 const HTTP = /^(?:[A-Z]+ .* HTTP\/1\.[01]|Host:.*)$/i;
@@ -219,12 +325,12 @@ const WORD = /[ \t\r]*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^ \t\r"']+))(
 const ESCAPED = /\\(?:x([0-9a-f]{2})|(.))/gi;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
 
+/** The first `limit` words. */
 function wordsOf(line: string, limit: number): string[] {
   const words: string[] = [];
   WORD.lastIndex = 0;
   const end = line.trimEnd().length;
-  while (WORD.lastIndex < end) {
-    if (words.length === limit) throw new ProtocolError('too many arguments in inline request');
+  while (WORD.lastIndex < end && words.length < limit) {
     const [word, quoted, literal, bare = ''] = WORD.exec(line) ?? [];
     if (word === undefined) throw new ProtocolError('unbalanced quotes in request');
     words.push(quoted === undefined ? (literal?.replace(/\\'/g, "'") ?? bare) : unescaped(quoted));

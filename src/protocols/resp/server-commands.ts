@@ -157,7 +157,8 @@ function* info(
       evicted_scripts: metrics.evicted,
     },
     replication: { role: 'master', connected_slaves: peers.length },
-    cluster: { cluster_enabled: 0 },
+    // redis-py 4 checks this before it sends CLUSTER SLOTS. Clients that choose their mode themselves go by `redis_mode`.
+    cluster: { cluster_enabled: 1 },
     keyspace: db0 === null ? {} : { db0 },
   };
   const parts = Object.entries(texts)

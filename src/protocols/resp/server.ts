@@ -2,6 +2,8 @@
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { endWith } from '../../base/net/sockets.ts';
+import type { Log } from '../../base/observe/log.ts';
+import { throttled } from '../../base/observe/throttle.ts';
 import type { ConnectionLimits } from '../../base/overload/connection-limits.ts';
 import { Gate } from '../../base/overload/gate.ts';
 import { MemoryBudget } from '../../base/overload/memory-budget.ts';
@@ -13,7 +15,8 @@ import type { Api } from '../../service/api/service.ts';
 import type { Access } from '../../service/auth/access.ts';
 import type { Settings } from '../../service/settings.ts';
 import { CommandError } from './arguments.ts';
-import { type Eviction, RespConnection } from './connection.ts';
+import { RespConnection } from './connection.ts';
+import { ErrorLog, UNPARSED } from './error-log.ts';
 import { Increments } from './increments.ts';
 import { Cursors } from './keyspace.ts';
 import { error } from './reply.ts';
@@ -64,8 +67,7 @@ export interface RespServerOptions extends Api {
   readonly luaBytes?: number | undefined;
   /** Bytes that the node can still take. Defaults to a measurement. */
   readonly freeBytes?: (() => number) | undefined;
-  /** Called when a connection is closed because it holds too much memory. */
-  readonly onEviction: (eviction: Eviction) => void;
+  readonly log: Log;
   readonly onError: (error: unknown) => void;
 }
 
@@ -93,12 +95,15 @@ export function createRespServer(options: RespServerOptions): RespServer {
   let isHeld = options.waitsForMajority === true;
   const interpreter = createInterpreter(onError);
   const runner = new ScriptRunner({ ...options, interpreter, metrics: scripts.metrics });
+  const errors = new ErrorLog(options.log);
   const shared = {
     gate: new Gate(),
     onShed: () => {},
     ...options,
     interpreter,
     runner,
+    errors,
+    log: throttled(options.log, { by: ['token'] }),
     cursors: new Cursors(),
     increments: new Increments(options, onError),
     scheduler: new Scheduler({ perConnection: WORK_PER_CONNECTION, perTurn: WORK_PER_TURN }),
@@ -122,12 +127,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
       clients.leave(socket);
     });
   };
-  const listener = new Listener({
-    security,
-    clients,
-    serve,
-    reject: (socket) => endWith(socket.resume(), NO_TLS),
-  });
+  const listener = new Listener({ security, clients, serve, reject: (socket) => requireTls(socket, errors) });
   const server = createServer({ allowHalfOpen: true }, (accepted) => listener.enter(accepted));
   return {
     async listen(wanted, host) {
@@ -165,6 +165,11 @@ export function createRespServer(options: RespServerOptions): RespServer {
       return dropped;
     },
   };
+}
+
+function requireTls(socket: Socket, errors: ErrorLog): void {
+  errors.inspect({ socket, client: null }, UNPARSED, NO_TLS);
+  endWith(socket.resume(), NO_TLS);
 }
 
 /** AUTH fails if the token has reached its connection limit. */

@@ -32,8 +32,8 @@ export interface Transaction {
   size: number;
   /** Their estimated memory, in bytes. */
   bytes: number;
-  /** A command was rejected, so EXEC will abort. */
-  isBroken: boolean;
+  /** Why EXEC will abort, or null if it won't. */
+  failure: string | null;
   /** SELECT 0 is queued. It applies to the commands after it, but to the connection only if EXEC runs. */
   hasDatabase: boolean;
 }

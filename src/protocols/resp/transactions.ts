@@ -43,8 +43,24 @@ const DONE = immediate(OK);
 function multi(_: readonly string[], session: Session): Prepared {
   // This error doesn't abort the transaction, as in Redis.
   if (session.transaction !== null) return immediate(error('ERR MULTI calls can not be nested'));
-  session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false, hasDatabase: false };
+  session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, failure: null, hasDatabase: false };
   return DONE;
+}
+
+/** Makes EXEC fail, so the queued commands needn't be kept. */
+export function abort(transaction: Transaction | null, reason = 'previous errors'): void {
+  if (transaction === null) return;
+  transaction.failure ??= reason;
+  transaction.commands.length = 0;
+  transaction.bytes = 0;
+}
+
+/** Tracks where transactions begin and end while commands are rejected unseen, so that no part of one runs by itself. */
+export function passOver(name: string, session: Session): void {
+  const word = name.toUpperCase();
+  if (word === 'MULTI') multi([], session);
+  if (word === 'EXEC' || word === 'DISCARD') session.transaction = null;
+  abort(session.transaction);
 }
 
 function discard(_: readonly string[], session: Session): Prepared {
@@ -61,8 +77,8 @@ function exec(args: readonly string[], session: Session, { service }: CommandCon
       "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command",
     );
   if (transaction === null) throw new CommandError('ERR EXEC without MULTI');
-  if (transaction.isBroken)
-    throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
+  if (transaction.failure !== null)
+    throw new CommandError(`EXECABORT Transaction discarded because of ${transaction.failure}.`);
   const { commands } = transaction;
   // The token may have lost permissions since the commands were queued.
   for (const command of commands) authorize(session, command, service);
@@ -169,6 +185,7 @@ export function enqueue(transaction: Transaction, command: Prepared, args: reado
   const { actions } = command;
   if (actions.some((action) => action.type === 'operation' && action.operation.key !== undefined))
     throw new CommandError('ERR IDMP is not allowed in transactions');
+  if (transaction.failure !== null) return;
   if (transaction.commands.length >= MAX_TRANSACTION)
     throw new CommandError(`ERR a transaction may have at most ${MAX_TRANSACTION} commands`);
   if (transaction.keys + actions.length > MAX_TRANSACTION_KEYS)

@@ -1,4 +1,4 @@
-/** Runs the PHP and Ruby recipes of docs/redis.md against three nodes. Only their addresses are replaced. */
+/** Runs the Python, PHP and Ruby recipes of docs/redis.md against three nodes. Only their addresses are replaced. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -24,6 +24,7 @@ const POLICIES = 'policies: { quota: { prefix: "quota:", expire: never, limit: 3
 /** `loop` increments the key in each line of input, and prints the value, `over limit`, or `failed:` and the error. */
 const PHP = {
   language: 'php',
+  program: 'php',
   needs: 'php-redis',
   evaluate: '-r',
   probe: 'exit(extension_loaded("redis") ? 0 : 1);',
@@ -37,6 +38,7 @@ const PHP = {
 };
 const RUBY: typeof PHP = {
   language: 'ruby',
+  program: 'ruby',
   needs: 'redis-clustering',
   evaluate: '-e',
   probe: 'require "redis-clustering"; require "securerandom"; SecureRandom.uuid_v7',
@@ -51,8 +53,38 @@ const RUBY: typeof PHP = {
     end`,
 };
 
-function testOf({ language, needs, evaluate, probe }: typeof PHP) {
-  const declare = spawnSync(language, [evaluate, probe]).status === 0 ? test.serial : test.serial.skip;
+/** A line with several keys is passed to `mset` and then to `mget`. */
+const DEBIAN_PYTHON: typeof PHP = {
+  language: 'python',
+  program: '/usr/bin/python3',
+  needs: 'python3-redis',
+  evaluate: '-c',
+  probe: 'import redis',
+  loop: `
+import logging, sys
+from redis.exceptions import RedisClusterException, RedisError
+logging.disable()
+for line in sys.stdin:
+    keys = line.split()
+    try:
+        if len(keys) == 1:
+            print(increment(keys[0]), flush=True)
+        else:
+            quorate.mset({key: 2 for key in keys})
+            print(sum(map(int, quorate.mget(keys))), flush=True)
+    except OverLimit:
+        print("over limit", flush=True)
+    except (RedisError, RedisClusterException) as error:
+        print("failed:", repr(error), flush=True)`,
+};
+const CURRENT_PYTHON: typeof PHP = {
+  ...DEBIAN_PYTHON,
+  program: process.env.QUORATE_CURRENT_PYTHON ?? 'QUORATE_CURRENT_PYTHON is not set',
+  needs: 'redis-py in QUORATE_CURRENT_PYTHON',
+};
+
+function testOf({ language, program, needs, evaluate, probe }: typeof PHP) {
+  const declare = spawnSync(program, [evaluate, probe]).status === 0 ? test.serial : test.serial.skip;
   return (title: string, run: (t: ExecutionContext) => Promise<void>) =>
     declare(`${language}: ${title} (needs ${needs})`, run);
 }
@@ -97,12 +129,12 @@ function startRecipe(
   nodes: readonly NodeProcess[],
   host = REDIS_HOST,
 ) {
-  const { language, evaluate, loop } = recipe;
-  const program = (blocksOf(GUIDE, language)[0] as string).replace(
-    /127\.0\.0\.1:(\d+)/g,
-    (_, port) => `${host}:${portOf(nodes[Number(port) - 6379] as NodeProcess)}`,
+  const { language, program, evaluate, loop } = recipe;
+  const source = (blocksOf(GUIDE, language)[0] as string).replace(
+    /127\.0\.0\.1(:|", )(\d+)/g,
+    (_, separator, port) => `${host}${separator}${portOf(nodes[Number(port) - 6379] as NodeProcess)}`,
   );
-  const child = spawn(language, [evaluate, program + loop], { stdio: ['pipe', 'pipe', 'inherit'] });
+  const child = spawn(program, [evaluate, source + loop], { stdio: ['pipe', 'pipe', 'inherit'] });
   t.teardown(() => child.kill());
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   return async (key: string): Promise<string> => {
@@ -144,7 +176,7 @@ async function startProxies(t: ExecutionContext, nodes: readonly NodeProcess[]) 
   return fault;
 }
 
-for (const recipe of [PHP, RUBY]) {
+for (const recipe of [DEBIAN_PYTHON, CURRENT_PYTHON, PHP, RUBY]) {
   const check = testOf(recipe);
 
   for (const fault of ['killed', 'frozen'])
@@ -185,3 +217,12 @@ for (const recipe of [PHP, RUBY]) {
     t.is(await increment('calls'), '3');
   });
 }
+
+for (const recipe of [DEBIAN_PYTHON, CURRENT_PYTHON])
+  testOf(recipe)('mset and mget take 10,000 keys of any slots while a node is dead', async (t) => {
+    const nodes = await startNodes(t);
+    await nodes[0].stop('SIGKILL');
+    await primaryAmong(nodes.slice(1));
+    const keys = Array.from({ length: 10_000 }, (_, at) => `customer:${at}`);
+    t.is(await startRecipe(t, recipe, nodes)(keys.join(' ')), '20000');
+  });

@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { MalformedError } from '../../../../src/base/bytes.ts';
-import { MAX_COMMAND_BYTES } from '../../../../src/base/limits.ts';
+import { MAX_ARGUMENT_BYTES } from '../../../../src/base/limits.ts';
 import type { ApplicationMessage } from '../../../../src/consensus/cluster/messages.ts';
 import { HEADER_BYTES } from '../../../../src/consensus/codec/frame.ts';
 import { applicationFrame, decodeFrame } from '../../../../src/consensus/codec/messages.ts';
@@ -215,6 +215,6 @@ test.serial(
 test.serial('a script that is longer than any command is malformed', (t) => {
   const reply = (length: number) =>
     ({ type: 'scriptReply', request: 1, source: 'x'.repeat(length) }) as const;
-  throughCodec(reply(MAX_COMMAND_BYTES), (decoded) => t.deepEqual(decoded, reply(MAX_COMMAND_BYTES)));
-  t.throws(() => throughCodec(reply(MAX_COMMAND_BYTES + 1), () => {}), { instanceOf: MalformedError });
+  throughCodec(reply(MAX_ARGUMENT_BYTES), (decoded) => t.deepEqual(decoded, reply(MAX_ARGUMENT_BYTES)));
+  t.throws(() => throughCodec(reply(MAX_ARGUMENT_BYTES + 1), () => {}), { instanceOf: MalformedError });
 });

@@ -2,7 +2,6 @@
 import type { ExecutionContext } from 'ava';
 import { ConnectionLimits, UNLIMITED } from '../../../../src/base/overload/connection-limits.ts';
 import { OPEN } from '../../../../src/base/security/security.ts';
-import type { Eviction } from '../../../../src/protocols/resp/connection.ts';
 import { ScriptCache } from '../../../../src/protocols/resp/scripts/cache.ts';
 import { createRespServer } from '../../../../src/protocols/resp/server.ts';
 import type { Access } from '../../../../src/service/auth/access.ts';
@@ -10,7 +9,7 @@ import { Metrics, metered } from '../../../../src/service/statistics/metrics.ts'
 import { TestService } from '../../../app/node/test-service.ts';
 import { connectRaw } from '../../../base/net/raw-client.ts';
 import { TestCluster } from '../../../consensus/engine/test-cluster.ts';
-import { NO_PEERS, replies } from '../harness.ts';
+import { NO_PEERS, recordLog, replies } from '../harness.ts';
 
 /** Either words that are separated by spaces, or the arguments themselves. */
 export type Command = string | readonly string[];
@@ -45,7 +44,7 @@ export async function connectTo(t: ExecutionContext, port: number) {
 
 async function serveNode(cluster: TestCluster, node: string, access: Access, memoryLimit: number) {
   const service = new TestService({ cluster, node, ticksManually: true });
-  const [metrics, evictions] = [new Metrics(), [] as Eviction[]];
+  const [metrics, { log, evictions }] = [new Metrics(), recordLog()];
   const server = createRespServer({
     execute: metered(service.execute, metrics.redis),
     service,
@@ -55,7 +54,7 @@ async function serveNode(cluster: TestCluster, node: string, access: Access, mem
     durability: 'disk',
     scripts: new ScriptCache(NO_PEERS, metrics.scripts),
     memoryLimit,
-    onEviction: (eviction) => evictions.push(eviction),
+    log,
     onError: (error) => {
       throw error;
     },

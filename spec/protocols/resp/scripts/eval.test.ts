@@ -318,10 +318,10 @@ test.serial("scripts count toward a token's allowance of new counters only if th
 const BIG = "return string.rep('x', 500000)";
 
 test.serial('the replies of scripts in an open transaction count toward the memory limit', async (t) => {
-  const { raw } = await b.connect(t, 'shop');
-  raw.write(bytesOf('MULTI', ...upTo(10).map(() => ['EVAL', BIG, '0'])));
-  await raw.closed();
-  t.like(b.evictions.splice(0), [{ limit: 'total', token: 'shop' }]);
+  const { send } = await b.connect(t, 'shop');
+  const replies = await send('MULTI', ...upTo(10).map(() => ['EVAL', BIG, '0']), 'EXEC');
+  t.regex(replies, /-EXECABORT Transaction discarded because of a lack of memory\.$/);
+  t.deepEqual(b.evictions, []);
 });
 
 for (const [where, source] of [
@@ -335,7 +335,7 @@ for (const [where, source] of [
     raw.write(bytesOf(evalOn('shop/stuck', READ), ...upTo(10).map((at) => evalOn(`shop/big${at}`, source))));
     await raw.closed();
     deliver();
-    t.like(b.evictions.splice(0), [{ limit: 'total', token: 'shop' }]);
+    t.like(b.evictions, [{ token: 'shop' }]);
   });
 }
 

@@ -28,15 +28,16 @@ async function serve(t: ExecutionContext, luaBytes: number, freeBytes = () => 0)
     await client.send(`AUTH ${token}`);
     return client;
   };
-  /** How many times a transaction can grow by 20 kB before its connection is closed. */
+  /** How many times a transaction can grow by 20 kB before it is aborted. */
   const room = async () => {
-    const { raw } = await connect();
-    const closed = raw.closed().then(() => null);
-    raw.write(bytesOf('MULTI'));
     for (let count = 0; ; count += 1) {
-      raw.write(bytesOf(['ECHO', 'a'.repeat(9_700)]));
-      const queued = raw.received((text) => text.split('+QUEUED').length > count + 1);
-      if ((await Promise.race([queued, closed])) === null) return count;
+      const { raw, send } = await connect();
+      raw.write(bytesOf('MULTI'));
+      for (let queued = 1; queued <= count + 1; queued += 1) {
+        raw.write(bytesOf(['SCRIPT', 'EXISTS', 'a'.repeat(9_670)]));
+        await raw.received((text) => text.split(/QUEUED|NOREPLICAS/).length > queued);
+      }
+      if ((await send('EXEC')).includes('-EXECABORT')) return count;
     }
   };
   return { ...served, commits, connect, room };

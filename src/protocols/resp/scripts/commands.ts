@@ -1,4 +1,5 @@
 /** EVAL, its variants and SCRIPT (https://redis.io/docs/latest/develop/programmability/eval-intro/). */
+import { MAX_ARGUMENT_BYTES, MAX_SCRIPT_ARGUMENTS } from '../../../base/limits.ts';
 import { nameFromBytes, ownString } from '../../../service/api/names.ts';
 import type { Client } from '../../../service/auth/access.ts';
 import { type ActionTarget, failureOf, immediate, type Prepared } from '../actions.ts';
@@ -35,6 +36,15 @@ function tokenFor(command: string, session: Session): string {
 function checkBacklog(token: string, { memory }: CommandContext): void {
   const reason = memory.scriptRejection(token);
   if (reason !== null) throw new CommandError(`NOREPLICAS ${reason}; nothing was changed`);
+}
+
+/** Other commands may be larger, but a script's arguments are copied to its thread for every run. */
+function checkSize(args: readonly string[]): void {
+  const bytes = args.reduce((sum, { length }) => sum + length, 0);
+  if (args.length <= MAX_SCRIPT_ARGUMENTS && bytes <= MAX_ARGUMENT_BYTES) return;
+  throw new CommandError(
+    `ERR a script may have at most ${MAX_SCRIPT_ARGUMENTS} arguments, and ${MAX_ARGUMENT_BYTES} bytes with them; nothing was changed`,
+  );
 }
 
 function keyCountOf(args: readonly string[]): number {
@@ -88,6 +98,7 @@ function evaluate(isSha: boolean, isReadOnly: boolean): Prepare {
   return (args, session, context) => {
     const [command = '', text = ''] = args;
     const token = tokenFor(command, session);
+    checkSize(args);
     checkBacklog(token, context);
     if (isSha && text.length !== 40) return immediate(NO_SCRIPT);
     const end = 3 + keyCountOf(args);

@@ -1,6 +1,6 @@
 /** The messages with which nodes share their Lua scripts. The links carry them as opaque application messages. */
 import { ByteReader, ByteWriter, MalformedError } from '../../../base/bytes.ts';
-import { MAX_COMMAND_BYTES } from '../../../base/limits.ts';
+import { MAX_ARGUMENT_BYTES } from '../../../base/limits.ts';
 import type { ApplicationMessage } from '../../../consensus/cluster/messages.ts';
 
 /** `source` has one character per byte. Unless `request` is 0, the receiver sends a `scriptReply` with that number. */
@@ -54,7 +54,7 @@ export function decodeScriptMessage({ kind, payload }: ApplicationMessage): Scri
 function decode(kind: number, from: ByteReader): ScriptMessage {
   const type = TYPES[kind];
   const request = from.natural('request');
-  const decodeSource = () => from.characters(from.choice(MAX_COMMAND_BYTES + 1, 'script length'), 'script');
+  const decodeSource = () => from.characters(from.choice(MAX_ARGUMENT_BYTES + 1, 'script length'), 'script');
   switch (type) {
     case 'storeScript':
       return {

@@ -1,6 +1,6 @@
 /** The `redis` table of scripts (https://redis.io/docs/latest/develop/programmability/lua-api/#redis_object). */
 import { hash } from 'node:crypto';
-import { MAX_ARGUMENTS, MAX_COMMAND_BYTES } from '../../../base/limits.ts';
+import { MAX_ARGUMENT_BYTES, MAX_SCRIPT_ARGUMENTS } from '../../../base/limits.ts';
 import { type LuaState, NUMBER, STRING } from '../../lua/c-api.ts';
 import type { HostFunction, LuaMachine } from '../../lua/machine.ts';
 import type { Library } from '../../lua/sandbox.ts';
@@ -45,9 +45,9 @@ function runCommand(lua: LuaMachine, L: LuaState, { draft, version, isReadOnly }
       return error('ERR Lua redis lib command arguments must be strings or integers');
     const arg = type === NUMBER ? numberText(c.lua_tonumber(L, index)) : lua.stringAt(L, index);
     bytes += arg.length;
-    if (args.push(arg) > MAX_ARGUMENTS || bytes > MAX_COMMAND_BYTES)
+    if (args.push(arg) > MAX_SCRIPT_ARGUMENTS || bytes > MAX_ARGUMENT_BYTES)
       return {
-        reason: `a command may have at most ${MAX_ARGUMENTS} arguments and ${MAX_COMMAND_BYTES} bytes`,
+        reason: `a command may have at most ${MAX_SCRIPT_ARGUMENTS} arguments and ${MAX_ARGUMENT_BYTES} bytes`,
       };
   }
   return draft.call(args, version, isReadOnly);
