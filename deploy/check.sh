@@ -40,8 +40,13 @@ need() {
   ((${#missing[@]} == 0)) || { echo "cannot run this check without: ${missing[*]}" >&2; exit 1; }
 }
 
+# Sends the token, if the check has made one.
+request() {
+  curl -fsS ${QUORATE_TOKEN:+-H "Authorization: Bearer $QUORATE_TOKEN"} "$@"
+}
+
 value() {
-  curl -fsS http://127.0.0.1:7777/counter/apples/consistent_value
+  request http://127.0.0.1:7777/counter/apples/consistent_value
 }
 
 # Boots a machine that runs the given function of this script.
@@ -111,6 +116,7 @@ unit() {
   systemctl daemon-reload
   # The unit is Type=notify, so the node is listening when this returns.
   systemctl start quorate
+  expect 127.0.0.1:7777 "$(ss --no-header --listening --tcp --numeric sport = 7777 | awk '{print $4}')"
   quorate members add 127.0.0.1
   expect 5 "$(curl -fsS -d 5 http://127.0.0.1:7777/counter/apples)"
   systemctl kill --signal=KILL quorate
@@ -151,11 +157,19 @@ image() {
 container() {
   local engine=$1 name=quorate-check-$$
   need "$engine"
-  local run=("$engine" run --detach --name "$name" --publish 127.0.0.1:7777:7777 --read-only --volume "$name:/data" quorate)
+  local once=("$engine" run --rm --read-only --volume "$name:/data")
+  [[ $("${once[@]}" quorate 2>&1 || true) == *'would let other machines read and change every counter'* ]]
+  # As at the top of the Containerfile.
+  QUORATE_TOKEN=$("${once[@]}" quorate tokens add admin --admin --file /data/tokens.json)
+  export QUORATE_TOKEN
+  "${once[@]}" --entrypoint sh quorate -c 'umask 077 && head -c 32 /dev/urandom | base64 > /data/secret'
+  local run=("$engine" run --detach --name "$name" --publish 127.0.0.1:7777:7777 --read-only --volume "$name:/data"
+    --env QUORATE_TOKENS=/data/tokens.json --env QUORATE_SECRET=/data/secret quorate)
   "${run[@]}"
-  eventually "$engine" exec "$name" quorate members add 127.0.0.1
-  expect 5 "$(curl -fsS -d 5 http://127.0.0.1:7777/counter/apples)"
-  curl -fsS -o /dev/null http://127.0.0.1:7777/dashboard/main.ts
+  eventually "$engine" exec --env QUORATE_TOKEN "$name" quorate members add 127.0.0.1
+  expect 401 "$(curl -s -o /dev/null -w '%{http_code}' -d 1 http://127.0.0.1:7777/counter/apples)"
+  expect 5 "$(request -d 5 http://127.0.0.1:7777/counter/apples)"
+  request -o /dev/null http://127.0.0.1:7777/dashboard/main.ts
   "$engine" stop -t 5 "$name"
   expect 0 "$("$engine" container inspect --format '{{.State.ExitCode}}' "$name")"
   "$engine" rm "$name"
@@ -169,10 +183,16 @@ container() {
 services() {
   podman system service --time 0 unix:///run/podman.sock &
   export DOCKER_HOST=unix:///run/podman.sock
+  # The commands at the top of compose.yaml write next to it, so they get a copy.
+  cd "$(mktemp -d)"
+  mkdir -p deploy dist/release
+  cp -r "$OLDPWD"/deploy/{compose.yaml,policies} deploy
+  ln -s /usr/local/bin bin
+  eval "$(sed -n '/^#     mkdir/,/^#$/s/^#//p' deploy/compose.yaml)"
   eventually docker-compose --file deploy/compose.yaml up --no-build --detach
   eventually value
   eventually curl -fsS http://127.0.0.1:7779/readyz
-  expect 5 "$(curl -fsS -d 5 http://127.0.0.1:7779/counter/apples)"
+  expect 5 "$(request -d 5 http://127.0.0.1:7779/counter/apples)"
   docker-compose --file deploy/compose.yaml down --volumes
 }
 
@@ -230,6 +250,11 @@ checklist() {
   grep -q '^The cluster is restored' /check.log
   expect 2 "$(quorate get api:test)"
   expect 401 "$(curl -s -o /dev/null -w '%{http_code}' --cacert certs/ca.pem -d 1 https://10.0.0.2:7777/counter/api:test)"
+  # Only the support token can refund and erase.
+  as() { QUORATE_TOKEN=$(cat "$1.token") quorate "${@:2}"; }
+  if as app reset api:test --erase; then exit 1; fi
+  expect 1 "$(as support add api:test --min 0 -- -1)"
+  as support reset api:test --erase
   expect 600 "$(ssh root@10.0.0.1 stat --format %a /etc/default/quorate)"
   timeout 60 sh -c "until promtool query instant http://localhost:9090 'sum(up)' | grep '=> 3 '; do sleep 2; done"
   [[ $(curl -fsS http://localhost:9090/api/v1/rules) == *QuorateNodeDown* ]]

@@ -1,9 +1,9 @@
-# Adds TLS to compose.yaml, for HTTP, Redis, gRPC and the links between the nodes:
+# Adds TLS to compose.yaml, for HTTP, Redis, gRPC and the links between the nodes. After the first commands in that file:
 #
 #     quorate certs --dir deploy/certs quorate-1 quorate-2 quorate-3
 #     chmod a+r deploy/certs/ca.pem deploy/certs/quorate-*.pem
 #     docker compose --project-name quorate --file deploy/compose.yaml --file deploy/compose-tls.yaml up --build
-#     curl --cacert deploy/certs/ca.pem -d 5 https://127.0.0.1:7777/counter/apples
+#     curl --cacert deploy/certs/ca.pem -H "Authorization: Bearer $QUORATE_TOKEN" -d 5 https://127.0.0.1:7777/counter/apples
 #
 # The containers run as another user, hence the chmod. On the host, the directory's mode still keeps the keys private.
 # Compose mounts each secret as a single file, so restart the containers after `quorate certs --renew`.

@@ -5,7 +5,7 @@
 #     kubectl logs --follow job/quorate-restore
 #
 # The first command also replaces the Job of an earlier attempt. The second works once the pod has started.
-# This file needs no changes for TLS or tokens.
+# This file needs no changes for TLS.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -44,13 +44,11 @@ spec:
             - secretRef:
                 name: quorate-backup
           env:
-            # Needed only if the nodes require tokens.
             - name: QUORATE_TOKEN
               valueFrom:
                 secretKeyRef:
                   name: quorate-bootstrap
                   key: token
-                  optional: true
           # A restore reads hundreds of files at once, so it doesn't share a node's memory limit.
           resources:
             requests:

@@ -1,9 +1,13 @@
-# A three-node cluster with one volume per node. Push the image to your registry, set both `image` fields, and run:
+# A three-node cluster with one volume per node. Push the image to your registry, and set both `image` fields. Then create
+# an admin token and the nodes' shared secret, without which the pods don't start, and apply this file:
 #
+#     (umask 077 && quorate tokens add admin --admin > admin.token && head -c 32 /dev/urandom | base64 > quorate-secret)
+#     kubectl create secret generic quorate --from-file secret=quorate-secret --from-file quorate-tokens.json
+#     kubectl create secret generic quorate-bootstrap --from-file token=admin.token
 #     kubectl apply --filename deploy/kubernetes.yaml
 #
 # Clients connect to the Service `quorate`: HTTP on port 7777, Redis on 6379, and Envoy's rate limit service on 8081.
-# kustomization.yaml adds TLS. After changing the pod template, apply this file again and run
+# Each needs a token. kustomization.yaml adds TLS. After changing the pod template, apply this file again and run
 # deploy/kubernetes-rollout.sh. The Kubernetes section of docs/setup.md covers upgrades and scaling.
 #
 # Backups are off until the pods start with this Secret. kubernetes-restore.yaml restores them. See docs/backup.md.
@@ -30,7 +34,8 @@ metadata:
 spec:
   selector: *labels
   ports:
-    - name: http
+    # Nodes upgrade their connections on this port to their own protocol, which a service mesh refuses on one named http.
+    - name: tcp-api
       port: 7777
     - name: redis
       port: 6379
@@ -50,7 +55,7 @@ spec:
   publishNotReadyAddresses: true
   selector: *labels
   ports:
-    - name: http
+    - name: tcp-api
       port: 7777
     - name: redis
       port: 6379
@@ -143,6 +148,16 @@ spec:
               value: "[::]:8081"
             - name: QUORATE_POLICIES
               value: /etc/quorate/policies/policies.yaml
+            - name: QUORATE_TOKENS
+              value: /etc/quorate/auth/quorate-tokens.json
+            - name: QUORATE_SECRET
+              value: /etc/quorate/auth/secret
+            # For commands such as `kubectl exec quorate-0 -- quorate status`. The shared secret already gives a pod full access.
+            - name: QUORATE_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  name: quorate-bootstrap
+                  key: token
             # Without this, a removed node exits at every start, so its volume could not be reused.
             - name: QUORATE_REMOVED_DATA
               value: archive
@@ -151,7 +166,7 @@ spec:
             - name: QUORATE_MAX_KEYS
               value: "1200000"
           ports:
-            - name: http
+            - name: tcp-api
               containerPort: 7777
             - name: redis
               containerPort: 6379
@@ -161,18 +176,18 @@ spec:
           startupProbe:
             httpGet:
               path: /livez
-              port: http
+              port: tcp-api
             periodSeconds: 1
             failureThreshold: 600
           livenessProbe:
             httpGet:
               path: /livez
-              port: http
+              port: tcp-api
             timeoutSeconds: 5
           readinessProbe:
             httpGet:
               path: /readyz
-              port: http
+              port: tcp-api
             periodSeconds: 2
           # Proxies learn only after a moment that a pod is terminating, and a node stops listening soon after SIGTERM.
           lifecycle:
@@ -198,7 +213,14 @@ spec:
             - name: policies
               mountPath: /etc/quorate/policies
               readOnly: true
+            - name: auth
+              mountPath: /etc/quorate/auth
+              readOnly: true
       volumes:
+        - name: auth
+          secret:
+            secretName: quorate
+            defaultMode: 0440
         - name: policies
           configMap:
             name: quorate-policies
@@ -229,13 +251,11 @@ spec:
     - name: bootstrap
       image: quorate:2.1.0
       env:
-        # Needed only if the nodes require tokens.
         - name: QUORATE_TOKEN
           valueFrom:
             secretKeyRef:
               name: quorate-bootstrap
               key: token
-              optional: true
         # If this is "true", the nodes stay empty until kubernetes-restore.yaml creates the cluster.
         - name: QUORATE_AWAIT_RESTORE
           valueFrom:

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync } from 'node:fs';
+import { cpSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { S3Server } from '../../spec/service/backup/bucket.ts';
 import {
@@ -47,6 +47,13 @@ const bucket = await S3Server.start('backups', HOST_ADDRESS);
 const succeeds = async (child: ChildProcess) => (await once(child, 'exit'))[0] === 0;
 let limit = EXAMPLE_LIMIT;
 
+const isOwn = (path: string) => /\/(?:certs|secrets|tokens|\.env)$/.test(path);
+cpSync(join(root, 'deploy'), deploy, { recursive: true, filter: (path) => !isOwn(path) });
+symlinkSync(join(root, 'bin'), join(directory, 'bin'));
+await assert.rejects(projectOf('bare', ['compose.yaml']), /the commands at the top of compose.yaml/);
+await runHeader('compose.yaml', /^(?!docker|curl|REDISCLI)/, directory);
+const token = readFileSync(join(deploy, '.env'), 'utf8').trim().replace('QUORATE_TOKEN=', '');
+
 /** `variables` are those in the shell that runs Compose. */
 async function projectOf(name: string, files: readonly string[], variables = {}): Promise<Project> {
   const options = ['--project-name', name, ...files.map((file) => `--file=${join(deploy, file)}`)];
@@ -83,18 +90,20 @@ function targetsOf({ services }: Project): Target[] {
     const behind = (first: number) =>
       services[host].ports.find(({ published }) => published === `${first + index}`)?.target ??
       assert.fail(`${host} doesn't publish port ${first + index}`);
-    return { host, ports: { http: behind(7777), redis: behind(6379), grpc: behind(8081) } };
+    return { host, token, ports: { http: behind(7777), redis: behind(6379), grpc: behind(8081) } };
   });
 }
 
 async function check(name: string, files: readonly string[], tls?: { readonly ca: string }): Promise<void> {
   console.log(files.join(' with '));
   const project = await projectOf(name, files);
+  assert.equal(Object.values(project.services).filter((service) => 'build' in service).length, 1);
   const targets = targetsOf(project);
   const nodes = NODES.map((node) => runtime.run(containerOf(project, node)));
   await until('configure succeeds', () => succeeds(runtime.run(containerOf(project, 'configure'))));
   for (const node of NODES) await until(`${node} is healthy`, () => isHealthy(project, node));
   for (const target of targets) await checkLimit({ ...target, ...tls }, limit);
+  for (const { host, ports } of targets) await checkRejected({ host, ports, ...tls });
   if (tls !== undefined) await Promise.all(targets.map(checkRejected));
 
   // Like most editors, sed replaces the file.
@@ -141,7 +150,6 @@ async function checkRestore(
   for (const node of nodes) assert.ok(node.kill() && (await succeeds(node)));
 }
 
-cpSync(join(root, 'deploy'), deploy, { recursive: true, filter: (path) => !path.endsWith('/certs') });
 await check('plaintext', ['compose.yaml']);
 await runHeader('compose-tls.yaml', /^(quorate|chmod) /, directory);
 const tls = { ca: join(deploy, 'certs/ca.pem') };

@@ -30,6 +30,14 @@ const SYNC_MS = 200;
 /** A container with this image exits with an error at every start. */
 export const BROKEN_IMAGE = 'quorate:broken';
 
+/** Some of the variables that the kubelet sets for the Service `quorate`. */
+const SERVICE_LINKS = {
+  QUORATE_SERVICE_HOST: '10.0.0.2',
+  QUORATE_SERVICE_PORT_TCP_API: '7777',
+  QUORATE_PORT: 'tcp://10.0.0.2:7777',
+  QUORATE_PORT_7777_TCP_ADDR: '10.0.0.2',
+};
+
 interface Variable {
   readonly name: string;
   readonly value?: string;
@@ -304,7 +312,7 @@ export class Kubelet {
   async #start(pod: Pod, container: Container): Promise<void> {
     const { name } = pod.metadata;
     const [{ image, command, args: given, env = [], envFrom = [], volumeMounts = [] }] = pod.spec.containers;
-    const environment: NodeJS.ProcessEnv = {};
+    const environment: NodeJS.ProcessEnv = { ...SERVICE_LINKS };
     for (const { secretRef } of envFrom) {
       const { data = {} } = await api<Partial<Files>>('GET', `secrets/${secretRef.name}`);
       for (const [key, value] of Object.entries(data)) environment[key] = atob(value);

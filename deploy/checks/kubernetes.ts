@@ -1,6 +1,5 @@
 /** Runs the Kubernetes procedures of docs/setup.md against real controllers and real nodes. See deploy/check.sh. */
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -24,6 +23,12 @@ const desired = { image: 'quorate:1', replicas: 3, limit: EXAMPLE_LIMIT };
 /** How long a proxy may keep sending new connections to a pod that is terminating. */
 const PROXY_DELAY_MS = 2_000;
 let total = 0;
+
+await startControlPlane(directory);
+await runHeader('kubernetes.yaml', /^(?!kubectl apply|.*quorate-backup)/, directory);
+const token = readFileSync(join(directory, 'admin.token'), 'utf8').trim();
+const headers = { Authorization: `Bearer ${token}` };
+process.env.QUORATE_TOKEN = token;
 
 const host = (ordinal: number) => `quorate-${ordinal}.quorate-nodes`;
 const pod = (ordinal: number) => kubelet.container(`quorate-${ordinal}`);
@@ -60,21 +65,22 @@ async function targetOf(service: string, host: string): Promise<Target> {
   const { spec } = JSON.parse(await kubectl('get', 'service', service, '--output=json'));
   const behind = (wanted: number) =>
     spec.ports.find(({ port }: { port: number }) => port === wanted).targetPort;
-  return { host, ports: { http: behind(7777), redis: behind(6379), grpc: behind(8081) } };
+  return { host, token, ports: { http: behind(7777), redis: behind(6379), grpc: behind(8081) } };
 }
 
-async function checkServices(credentials: Pick<Target, 'ca' | 'token'> = {}): Promise<void> {
+async function checkServices(tls: Pick<Target, 'ca'> = {}): Promise<void> {
   const targets = await Promise.all([
     targetOf('quorate', 'quorate.default.svc.cluster.local'),
     ...[1, 2].map((ordinal) => targetOf('quorate-nodes', host(ordinal))),
   ]);
-  for (const target of targets) await checkLimit({ ...target, ...credentials }, desired.limit);
+  for (const target of targets) await checkLimit({ ...target, ...tls }, desired.limit);
+  for (const { host, ports } of targets) await checkRejected({ host, ports, ...tls });
 }
 
 async function config(
   ordinal: number,
 ): Promise<{ readonly epoch: number; readonly actors: string[] } | null> {
-  const response = await fetch(`http://${host(ordinal)}:7777/config`).catch(() => null);
+  const response = await fetch(`http://${host(ordinal)}:7777/config`, { headers }).catch(() => null);
   return response === null ? null : JSON.parse(await response.text());
 }
 
@@ -102,9 +108,9 @@ async function step(title: string, action: () => Promise<unknown>): Promise<void
   assert.deepEqual((await config(1))?.actors, [...pods().keys()].map(host));
   for (const ordinal of pods().keys()) {
     const counter = `http://${host(ordinal)}:7777/counter/apples`;
-    assert.ok((await fetch(counter, { method: 'POST', body: '1' })).ok);
+    assert.ok((await fetch(counter, { method: 'POST', body: '1', headers })).ok);
     total += 1;
-    assert.equal(await (await fetch(`${counter}/consistent_value`)).text(), `${total}`);
+    assert.equal(await (await fetch(`${counter}/consistent_value`, { headers })).text(), `${total}`);
   }
 }
 
@@ -123,7 +129,6 @@ async function restore(start: () => Promise<void>, args: readonly string[]): Pro
   await bootstrapped();
 }
 
-await startControlPlane(directory);
 void kubelet.run();
 
 await step('Bootstrap, with a second apply of a new image right behind it', async () => {
@@ -243,32 +248,16 @@ await bootstrapped();
 await checkRejected(service);
 assert.equal(await curl({ ...service, ca }, '/counter/apples/consistent_value'), `${total}`);
 
-console.log('Bootstrap a new cluster that requires TLS and tokens');
+console.log('Bootstrap a new cluster that requires TLS');
 await kubectl('delete', 'statefulset/quorate');
 await deletePods('quorate-bootstrap');
 await Promise.all([0, 1, 2, 3, 4].map(isGone));
 await kubectl('delete', 'persistentvolumeclaims', '--all');
-const [secret, tokens] = [join(directory, 'secret'), join(directory, 'quorate-tokens.json')];
-writeFileSync(secret, randomBytes(32).toString('base64'));
-const token = (
-  await execute('quorate', ['tokens', 'add', 'ops', '--admin'], { cwd: directory })
-).stdout.trim();
-await kubectl('create', 'secret', 'generic', 'quorate', '--from-file', secret, '--from-file', tokens);
-await kubectl('create', 'secret', 'generic', 'quorate-bootstrap', `--from-literal=token=${token}`);
-const tokenPatch = Object.entries({
-  'volumes/0': { name: 'auth', secret: { secretName: 'quorate' } },
-  'containers/0/volumeMounts/0': { name: 'auth', mountPath: '/auth' },
-  'containers/0/env/0': { name: 'QUORATE_SECRET', value: '/auth/secret' },
-  'containers/0/env/1': { name: 'QUORATE_TOKENS', value: '/auth/quorate-tokens.json' },
-}).map(([path, value]) => ({ op: 'add', path: `/spec/template/spec/${path}`, value }));
 desired.replicas = 3;
-const withTokens = (text: string) =>
-  `${text}  - ${JSON.stringify({ target: { kind: 'StatefulSet' }, patch: JSON.stringify(tokenPatch) })}\n`;
-await applyTls(withTokens);
+await applyTls();
 await bootstrapped();
 await rollout();
-await checkServices({ ca, token });
-await checkRejected({ ...service, ca });
+await checkServices({ ca });
 
 console.log('Renew the certificate without a restart');
 await execute('quorate', ['certs', '--renew', 'quorate'], { cwd: directory });
@@ -287,20 +276,20 @@ const literals = Object.entries(settings).map(([name, value]) => `--from-literal
 await kubectl('create', 'secret', 'generic', 'quorate-backup', ...literals);
 await kubectl('rollout', 'restart', 'statefulset/quorate');
 await rollout();
-const secured = { ...service, ca, token };
+const secured = { ...service, ca };
 await curl(secured, '/counter/apples', '-d', '5');
 const { id, to } = await backedUp(location, bucket.environment);
 await curl(secured, '/counter/apples', '-d', '1');
 await backedUp(location, bucket.environment);
 
-console.log('Restore an earlier moment, with TLS and tokens');
+console.log('Restore an earlier moment, with TLS');
 await kubectl('create', 'configmap', 'quorate-bootstrap', '--from-literal', 'await-restore=true');
-await restore(() => applyTls(withTokens), [`--at=${to}`, '--advance=apples=100']);
+await restore(applyTls, [`--at=${to}`, '--advance=apples=100']);
 assert.equal(await curl(secured, '/counter/apples/consistent_value'), '105');
 await backedUp(location, bucket.environment);
 
-await step("Restore the first cluster's latest backup, with neither", async () => {
-  await kubectl('delete', 'secrets', 'quorate-tls', 'quorate-bootstrap');
+await step("Restore the first cluster's latest backup, without TLS", async () => {
+  await kubectl('delete', 'secrets', 'quorate-tls');
   await restore(apply, [`--cluster=${id}`]);
   total = 6;
 });

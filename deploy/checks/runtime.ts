@@ -84,7 +84,7 @@ export class Runtime {
     const command = [...(entrypoint ?? ['quorate']), ...(args ?? ['start', '1'])];
     const log = openSync(join(this.#directory, `${name}.log`), 'a');
     return spawn('ip', ['netns', 'exec', host, 'sh', '-ec', ENTER, 'sh', IMAGE, ...paths, '--', ...command], {
-      env: { PATH: process.env.PATH, QUORATE_DATA: '/data', ...environment },
+      env: { PATH: process.env.PATH, QUORATE_DATA: '/data', QUORATE_LISTEN: '[::]:7777', ...environment },
       stdio: ['ignore', log, log],
     });
   }
