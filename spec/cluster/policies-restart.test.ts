@@ -114,7 +114,10 @@ slowTest('only a node that missed the first step of a retirement rejects the sec
   await restart(restarting);
   await Promise.all([reloading.stop('SIGKILL'), restarting.stop('SIGKILL')]);
   await write(RETIRED);
-  await Promise.all(nodes.map((node) => restart(node)));
+  await Promise.all(nodes.map((node) => node.start()));
+  await absent.ready();
+  const isRefusing = async () => /lacks the policy/.test((await statusOf(reloading)).reason) || null;
+  await eventually('the others notice that a member bills again', isRefusing);
   const rejections = async () => (await Promise.all(nodes.map(statusOf))).map((one) => one.policiesRejected);
   t.deepEqual(await rejections(), [false, false, true]);
 

@@ -173,7 +173,8 @@ export const ERRORS = {
       'The node cannot serve the request now, for example because it has no majority or is overloaded. This ' +
       'attempt of a write has no effect. Retry at any node, with the same Idempotency-Key if there was one.',
     'plan-unknown':
-      "The counter's assigned plan is not in this node's policy file, or no longer combines with its subscription. This " +
+      "The counter's assigned plan is not in this node's policy file, or no longer combines with its subscription, or " +
+      'the node lacks the policy by which the cluster bills the counter. This ' +
       'attempt of a write has no effect. Retry at another node, and fix the file or the assignment.',
     'too-many-keys':
       'The cluster stores as many idempotency keys and holds as --max-keys allows. This request changed nothing. ' +

@@ -361,7 +361,8 @@ test('a node without a majority fails at once, instead of waiting for a read', a
   const { hit, service } = await start(t, { isolation: () => ({ reason: 'no majority', isLasting: false }) });
   t.deepEqual(
     [await hit('user=a', 0), await hit('user=a'), await hit('other=a')],
-    ['UNAVAILABLE', 'UNAVAILABLE', 'OK'],
+    // The other nodes may have got a policy for the last one.
+    ['UNAVAILABLE', 'UNAVAILABLE', 'UNAVAILABLE'],
   );
   t.deepEqual(service.calls, []);
 });

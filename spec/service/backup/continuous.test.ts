@@ -20,7 +20,7 @@ test('a chain that reaches its length is followed by the next one at once, howev
   }
   const service = {
     now: 0,
-    readiness: () => ({ ready: true }),
+    memberReadiness: () => ({ ready: true }),
     clockStatus: () => ({ isSynchronized: true }),
     configuration: () => ({ nodes: [] }),
   };

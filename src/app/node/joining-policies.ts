@@ -1,4 +1,4 @@
-/** Keeps a node with other policies out of a cluster that bills. */
+/** Keeps a node with other policies out of a cluster that bills, where it would be a member that isn't ready. */
 import * as z from 'zod';
 import { MAX_DASHBOARD_RESPONSE_BYTES } from '../../base/limits.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';

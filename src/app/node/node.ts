@@ -49,6 +49,7 @@ import type { Settings } from '../../service/settings.ts';
 import { Metrics, metered } from '../../service/statistics/metrics.ts';
 import { thresholdReporter } from '../../service/statistics/policy-metrics.ts';
 import { TraceFile } from '../../service/trace/file.ts';
+import { BILLING_MESSAGE, BillingExchange } from './billing-exchange.ts';
 import { checkExposure } from './exposure.ts';
 import { diskMonitor, spaceReporter } from './health.ts';
 import { readPolicies } from './policy-file.ts';
@@ -124,15 +125,16 @@ export async function startNode(
   const trace = openTrace(settings, store.incarnation, log);
   const [failed, left] = [Promise.withResolvers<Error>(), Promise.withResolvers<void>()];
   let hasLeft = false;
-  const bound: BoundSettings = { ...settings };
-  const boot = randomUUID();
+  const [bound, boot] = [{ ...settings } as BoundSettings, randomUUID()];
   const scripts = createScriptCache(() => service.node.links, metrics);
   const parts = { security, scripts, metrics, log, throttledLog: throttled(log), gate: new Gate() };
-  const linkOptions = { ...linkOptionsOf(parts), log, clock: trace ?? undefined, nonce: boot };
+  const billing = new BillingExchange(() => service, directory, log);
+  const linkOptions = { ...linkOptionsOf(parts, billing), log, clock: trace ?? undefined, nonce: boot };
   const service: Service = createService({
     settings: bound,
     store,
     policyMetrics: metrics.policies,
+    billing,
     isDiskFull: () => metrics.space?.isFull === true,
     boot,
     log,
@@ -244,15 +246,20 @@ function createScriptCache(links: () => Links, metrics: Metrics): ScriptCache {
   );
 }
 
-/** The links carry the counter's commands, and the messages between the script caches. */
-function linkOptionsOf({
-  security,
-  scripts,
-  throttledLog,
-}: Pick<ServerParts, 'security' | 'scripts' | 'throttledLog'>) {
+/** The links carry the counter's commands, the messages between the script caches, and what each node bills by. */
+function linkOptionsOf(
+  { security, scripts, throttledLog }: Pick<ServerParts, 'security' | 'scripts' | 'throttledLog'>,
+  billing: BillingExchange,
+) {
   const application: MeshOptions['application'] = {
-    linkUp: (peer) => scripts.linkUp(peer),
-    receive: (from, message) => scripts.receive(from, decodeScriptMessage(message)),
+    linkUp(peer) {
+      billing.linkUp(peer);
+      scripts.linkUp(peer);
+    },
+    receive: (from, message) =>
+      message.kind === BILLING_MESSAGE
+        ? billing.receive(from, message)
+        : scripts.receive(from, decodeScriptMessage(message)),
   };
   return { machine: COUNTER_MACHINE, application, security, throttledLog, random: Math.random };
 }

@@ -21,9 +21,9 @@ export const POLICIES_START_SEARCH_MS = 250;
 const CHECKING_ADVICE =
   'The file drops the rule of a policy with history. The previous policies remain in effect until its counters have been checked.';
 const UNSAVED_ADVICE =
-  'The policies are in effect, and the node keeps trying to save them. Until then, a start may accept any valid file. Check the disk.';
+  'The policies are in effect, and the node keeps trying to save them. Until then, a start can compare its file only with those of the other nodes. Check the disk.';
 const UNREAD_ADVICE =
-  'The node cannot tell whether its policy file leaves counters unbilled. Compare its digest with that of the other nodes.';
+  'The node can compare its policy file only with those of the other nodes. If it has none, check that the file still bills your customers.';
 
 /** Parses both files, which needs the memory that the store takes later. Returns the function that puts one of them in effect. */
 export async function readPolicies(file: string | undefined, directory: string, log: Log) {

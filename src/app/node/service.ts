@@ -66,6 +66,7 @@ import { backupOf, statesUnder } from '../../service/backup/export.ts';
 import type { CounterCore } from '../../service/counter-core.ts';
 import type { Settings } from '../../service/settings.ts';
 import { PolicyMetrics } from '../../service/statistics/policy-metrics.ts';
+import type { BillingExchange } from './billing-exchange.ts';
 import { ClusterNode, type ClusterNodeOptions, ISOLATION_GRACE_TICKS } from './cluster-node.ts';
 import { HealthLog } from './health.ts';
 import { compareDigests, comparePolicies } from './joining-policies.ts';
@@ -117,9 +118,24 @@ interface ServiceOptions {
   readonly store: Pick<NodeStore, 'snapshot' | 'size' | 'entryCount' | 'allPending'>;
   readonly log: Log;
   readonly policyMetrics?: PolicyMetrics | undefined;
+  readonly billing?: Billing | undefined;
 }
 
-export function createService(options: ClusterNodeOptions & Pick<ServiceOptions, 'policyMetrics'>): Service {
+type Billing = NodeService['billing'] & Pick<BillingExchange, 'obstacle' | 'wrap' | 'tick'>;
+
+/** That of a node without links. */
+const SOLE_BILLING: Billing = {
+  refusal: () => null,
+  isInformed: true,
+  restored() {},
+  obstacle: null,
+  wrap: (execute) => execute,
+  tick() {},
+};
+
+export function createService(
+  options: ClusterNodeOptions & Pick<ServiceOptions, 'policyMetrics' | 'billing'>,
+): Service {
   const repairCheck: ClusterNodeOptions['repairCheck'] = {
     fingerprint: () => service.policies?.digest ?? null,
     veto(address, theirs) {
@@ -146,6 +162,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly keyRetention: number;
   readonly shadow: Shadow;
   readonly shortfalls: Shortfalls;
+  readonly billing: Billing;
   readonly turnstile = new Turnstile();
   readonly policyMetrics: PolicyMetrics;
   policies: Policies | null = null;
@@ -183,7 +200,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     this.shadow = new Shadow(this, this.#periods.execute);
     this.shortfalls = new Shortfalls(this, this.#periods.execute);
     const governed = this.shortfalls.wrap(withPolicies(this.#periods.execute, this, options.log));
-    this.execute = this.shadow.wrap(governed);
+    this.billing = options.billing ?? SOLE_BILLING;
+    this.execute = this.billing.wrap(this.shadow.wrap(governed));
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#logLeader = leaderLog(options.log);
     this.#reasons = {
@@ -214,6 +232,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       this.#clockWait.resolve();
       this.#clockWait = null;
     }
+    this.billing.tick();
     this.#periods.tick();
     this.#tickTurnstile();
     this.#watches.tick();
@@ -428,11 +447,21 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
 
   async moveLeader(node: Address | null): Promise<ConfigFailure | null> {
     const { core } = this.node;
-    const { ready, reason } = this.readiness();
+    const { ready, reason } = this.memberReadiness();
     return core !== null && ready ? moveLeader(core, node) : { type: 'unavailable', reason };
   }
 
   readiness(): Readiness {
+    const [readiness, { obstacle }] = [this.memberReadiness(), this.billing];
+    if (obstacle === null) return readiness;
+    return {
+      ...readiness,
+      ready: false,
+      reason: readiness.ready ? obstacle : `${readiness.reason}; ${obstacle}`,
+    };
+  }
+
+  memberReadiness(): Readiness {
     const { failure, readiness } = this.node;
     if (failure !== null) return { ready: false, reason: storeFailed(failure) };
     if (readiness === null) {

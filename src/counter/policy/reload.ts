@@ -93,7 +93,7 @@ export function removalWarning(before: DefinedPolicy['billingUnit'], name: strin
 }
 
 /** A name that the policy's rule selects, with a value that no more specific rule is likely to spell out. */
-function typicalName({ prefix, pattern }: DefinedPolicy): string {
+export function typicalName({ prefix, pattern }: DefinedPolicy): string {
   return pattern === undefined ? `${prefix}\0` : filled(pattern, () => '\0');
 }
 

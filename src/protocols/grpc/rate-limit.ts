@@ -13,6 +13,7 @@ import {
   check,
   checkTogether,
   type Decision,
+  failureIfUnsure,
   type Gateway,
   type GatewayCheck,
   isQuery,
@@ -213,8 +214,11 @@ function perform(
   context: RateLimitContext,
   done: (verdict: DescriptorVerdict | GrpcFailure) => void,
 ): void {
-  if (hit.policy === null && hit.add.limits.length === 0) unlimited(hit, context, () => done(ADMITTED));
-  else check(context, hit, (decision) => done(verdictOf(hit, decision, context)));
+  const decide = (decision: Decision) => done(verdictOf(hit, decision, context));
+  if (hit.policy !== null || hit.add.limits.length > 0) return void check(context, hit, decide);
+  const failure = failureIfUnsure(context, hit.counter);
+  if (failure === null) unlimited(hit, context, () => done(ADMITTED));
+  else decide(failure);
 }
 
 /** A descriptor without a limit leaves its counter alone, but a shadow policy still judges it. */

@@ -111,7 +111,7 @@ export function isQuery({ amount, saturates }: Add): boolean {
 export function check(gateway: Gateway, request: GatewayCheck, done: OnDecision): void {
   const { counter, add, key = null, hold = null } = request;
   if (isQuery(add)) return void preview(gateway, request, done);
-  const failure = failureIfIsolated(gateway, counter, false);
+  const failure = failureIfUnfit(gateway, counter, false);
   if (failure !== null) return void done(failure);
   if (hold !== null) return void reserve(gateway, request, hold, done);
   const isSpare = key === null || gateway.service.keyUsage < MAX_KEY_USAGE_FOR_GATEWAYS;
@@ -121,7 +121,7 @@ export function check(gateway: Gateway, request: GatewayCheck, done: OnDecision)
 /** Like `check`, but only reads whether the amount would fit. */
 export function preview(gateway: Gateway, request: GatewayCheck, done: OnDecision): void {
   const { counter } = request;
-  const failure = failureIfIsolated(gateway, counter, true);
+  const failure = failureIfUnfit(gateway, counter, true);
   if (failure !== null) return void done(failure);
   const { service } = gateway;
   const { add } = request;
@@ -153,12 +153,23 @@ function isAdmission(decision: Decision): boolean {
   return decision.type === 'judged' && decision.verdict.type === 'admitted';
 }
 
-/** A read, or a write at a slow node, would wait for its timeout while another node could respond. */
-function failureIfIsolated(gateway: Gateway, counter: string, isRead: boolean): Unjudged | null {
+/** Fails if this node lacks the counter's policy, or is isolated. It would then wait for a timeout while another node could respond. */
+function failureIfUnfit(gateway: Gateway, counter: string, isRead: boolean): Unjudged | null {
   const isolation = gateway.service.isolation();
-  if (isolation === null) return null;
+  const failure = gateway.service.billing.refusal(counter) ?? (isolation && isolated(isolation.reason));
+  if (failure === null) return null;
   gateway.metrics.countFailure(isRead);
-  return unchecked(gateway, counter, isolated(isolation.reason));
+  return unchecked(gateway, counter, failure);
+}
+
+const UNINFORMED = unavailable(
+  'this node is connecting to the other nodes, which may have a policy for this counter',
+);
+
+/** For a counter without any limit at this node. Null if its end user may be admitted uncounted, because no member bills it. */
+export function failureIfUnsure(gateway: Gateway, counter: string): Unjudged | null {
+  const failure = failureIfUnfit(gateway, counter, true);
+  return failure ?? (gateway.service.billing.isInformed ? null : unchecked(gateway, counter, UNINFORMED));
 }
 
 const NO_KEYS = unavailable(
@@ -180,7 +191,7 @@ export function checkTogether<R extends GatewayCheck>(
   const failAll = (failure: Unjudged) => {
     for (const request of requests) done(request, failure);
   };
-  const isolation = failureIfIsolated(gateway, first.counter, false);
+  const isolation = failureIfUnfit(gateway, first.counter, false);
   if (isolation !== null) return void failAll(isolation);
   const parts = requests.map(({ counter: name, add }) => ({
     ...boundsOnly(add),

@@ -143,6 +143,15 @@ export interface NodeService {
     /** Has that policy judge an addition that is not applied to `counter`. Without `mayWrite`, it counts as unjudged. */
     judgeOnly(counter: string, add: Add, mayWrite: boolean, principal: Principal, done: () => void): void;
   };
+  /** What the other members bill by. `execute` applies this to writes itself. */
+  readonly billing: {
+    /** Why this node must admit no usage of `counter`: the cluster bills it, and this node wouldn't. Null if it may. */
+    refusal(counter: string): Unavailable | null;
+    /** False while it waits for the members that it is connecting to, so that `refusal` may be out of date. */
+    readonly isInformed: boolean;
+    /** Call this for each counter with usage history in a backup. */
+    restored(counter: string): void;
+  };
   readonly shortfalls: {
     /** Reads the room that a gateway's check of 0 must find in `counter`. That is 1, unless an amount has just failed to fit. */
     needed(counter: string, done: (needed: bigint | Unavailable | Unknown) => void): void;
@@ -169,6 +178,8 @@ export interface NodeService {
   /** Makes `node` the leader and pins it, or with null, unpins the current one. Resolves with null on success. */
   moveLeader(node: Address | null): Promise<ConfigFailure | null>;
   readiness(): Readiness;
+  /** Like `readiness`, but whatever its policies are, for work that admits no usage. */
+  memberReadiness(): Readiness;
   clockStatus(): ClockStatus;
   /**
    * Resolves once the clock is synchronized, as it is soon after a start or a membership change. Also resolves if this node is

@@ -5,7 +5,12 @@
  */
 import { roomBelow } from '../../counter/limits/bounds.ts';
 import { CALENDAR_MS } from '../../counter/limits/calendar.ts';
-import type { BatchedOperation } from '../../counter/operation.ts';
+import {
+  type AnyOperation,
+  type BatchedOperation,
+  boundsIn,
+  isEntryOperation,
+} from '../../counter/operation.ts';
 import { isDefaultTtl, valueAt } from '../../counter/value.ts';
 import type { Decided, Execute, Request, Result, Unavailable, Unknown } from './execute.ts';
 import { shadowName } from './names.ts';
@@ -63,9 +68,11 @@ export class Shortfalls {
     if (request.type === 'all or nothing') return request.holdTtl === null;
     if (request.type === 'sum') return request.amount > 1n && this.#node.policyOf(request.counter) !== null;
     if (request.type !== 'operations') return false;
-    for (const one of request.operations)
-      if (one.type === 'add' && one.amount > 1n)
-        return isDefaultTtl(one.expiry) || this.#node.policyOf(request.counter) !== null;
+    for (const one of request.operations) {
+      const addition = additionIn(one);
+      if (addition !== null && addition.amount > 1n)
+        return isDefaultTtl(addition.expiry) || this.#node.policyOf(request.counter) !== null;
+    }
     return false;
   }
 
@@ -86,6 +93,11 @@ export class Shortfalls {
   }
 }
 
+/** Null for a hold too, which comes before the work, and so is no report. */
+function additionIn(operation: AnyOperation): Charge | null {
+  return isEntryOperation(operation) ? null : (boundsIn(operation) as Charge | null);
+}
+
 /** The last addition of `request` that a plan's or a gateway's limit has rejected, or null. */
 function rejectionIn(request: Request, result: Result) {
   if (result.type === 'none') {
@@ -96,8 +108,8 @@ function rejectionIn(request: Request, result: Result) {
   const at = result.replies.findLastIndex((one) => 'result' in one && one.result.type === 'out of bounds');
   const reply = result.replies[at];
   if (reply?.type !== 'applied') return null;
-  const operation = request.type === 'sum' ? null : request.operations[at];
-  const charge = reply.resolved ?? (operation?.type === 'add' ? operation : null);
+  const operation = request.type === 'sum' ? undefined : request.operations[at];
+  const charge = reply.resolved ?? (operation ? additionIn(operation) : null);
   return charge && { counter: request.counter, charge, reply };
 }
 

@@ -124,7 +124,7 @@ export class ContinuousBackup implements BackupStats {
       const began = performance.now();
       const isEarly = this.#chain !== null && this.error === null && this.#changes.fill >= EARLY_FILL;
       const isDue = (began >= dueAt || isEarly) && (this.#chain !== null || began >= this.#nextFullAt);
-      if (isDue && service.readiness().ready && service.clockStatus().isSynchronized) {
+      if (isDue && service.memberReadiness().ready && service.clockStatus().isSynchronized) {
         await this.#attempt(() => this.#writeFile(node));
         // The nodes of a new cluster start together. A random delay spreads their files over the interval.
         const delay = this.#chain?.files === 1 ? interval * Math.random() : interval;

@@ -8,7 +8,7 @@ import type { BatchedOperation } from '../../counter/operation.ts';
 import { hasData } from '../../counter/ops/restore.ts';
 import { unsealed } from '../../counter/state/sealed.ts';
 import { valueIn } from '../../counter/state/state.ts';
-import { hasTimes, latestTime, type Value, valueAt } from '../../counter/value.ts';
+import { hasTimes, keepsHistory, latestTime, type Value, valueAt } from '../../counter/value.ts';
 import type { AppliedReply, Result } from '../api/execute.ts';
 import { NO_TIME } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
@@ -42,6 +42,7 @@ export async function restoreCounter(api: Api, given: CounterRecord, ifExists: I
   if (hasTimes(stored) && !api.service.clockStatus().isSynchronized) return { name, ...LACKS_TIME };
   // This also restarts the windows of a cluster whose clock was ahead, so that they lock nobody out for too long.
   const value = valueAt(stored, api.service.now);
+  if (keepsHistory(value)) api.service.billing.restored(name);
   const isExpired = !hasData(value) && assignment === undefined;
   // Without its closed meters, a node with other time zone data would grant their periods' quotas again.
   if (isExpired && !value.meters.some(isClosed)) return { name, outcome: 'expired' };

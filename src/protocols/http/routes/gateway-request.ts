@@ -127,9 +127,11 @@ export function gatewayRequestOf({
   const prefix = identity === null ? name : decodeName(`${segments[0]}/${identity}`);
   const add = { ...addOperationOf(prefix, options, cost, service), expiry: CHECK_EXPIRY };
   const policy = service.policyOf(prefix);
-  if (policy === null && add.limits.length === 0 && service.shadowOf(prefix) === null)
-    throw invalid('Quorate-Limit requires limit or rate, like limit=100/1m, unless the counter has a policy');
   const counter = id === '' ? prefix : withId(prefix, id);
+  const hasLimit = policy !== null || add.limits.length > 0 || service.shadowOf(prefix) !== null;
+  // If another node has the policy, the check fails with a 503, which sends the gateway there.
+  if (!hasLimit && service.billing.refusal(counter ?? prefix) === null)
+    throw invalid('Quorate-Limit requires limit or rate, like limit=100/1m, unless the counter has a policy');
   // An ID that completes a more specific rule would let the end user choose a policy.
   const isValid = counter !== null && (id === '' || service.policyOf(counter) === policy);
   const status = Number(options.get(STATUS) ?? 429);
