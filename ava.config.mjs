@@ -42,6 +42,7 @@ const EXTENDED = [
   'spec/protocols/resp/scripts/{cache,failover}.test.ts',
   'spec/service/api/shadow.test.ts',
   'spec/service/auth/ranks.test.ts',
+  'spec/service/backup/s3-requests.test.ts',
   'spec/simulation/{changes,failover,far-nodes,history-entries,lifecycle,pages,partial,placement,policies,repair,simulation,time}.test.ts',
   'spec/tla/*.test.ts',
   'spec/trace/{changes,corruptions,entries,failover,gaps,main,policies,scripts,simulated,terms}.test.ts',

@@ -33,7 +33,8 @@ export function withDirectory<T>(use: (directory: string) => Promise<T>): Promis
 export function withBucket(use: (bucket: S3Server | null) => Promise<void>): Promise<void> {
   if (!hasSeaweedFs) return use(null);
   // The user's own profile or endpoint could take precedence, and send the files to their account.
-  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
+  for (const name of Object.keys(process.env))
+    if (/^(?:AWS_|https?_proxy$)/i.test(name)) delete process.env[name];
   const stop = (bucket: S3Server) => bucket.stop();
   return withResource(S3Server.start(BUCKET), stop, (bucket) => {
     Object.assign(process.env, bucket.environment);

@@ -11,7 +11,7 @@ import { openArchive } from '../../src/service/backup/archive/open.ts';
 import { fileWith } from '../app/cli/backups.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
-import { hasSeaweedFs, S3Server } from '../service/backup/bucket.ts';
+import { hasSeaweedFs, S3Server, useEnvironment } from '../service/backup/bucket.ts';
 import { chargeBoth, type Keyed, settle } from './keyed-load.ts';
 import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
@@ -27,7 +27,7 @@ test.before(async () => {
   if (!hasSeaweedFs) return;
   server = await S3Server.start('backups');
   // The nodes and the commands inherit these.
-  Object.assign(process.env, server.environment);
+  useEnvironment(server.environment);
 });
 test.after.always(() => server?.stop());
 

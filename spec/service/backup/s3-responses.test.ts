@@ -4,16 +4,14 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import type { Archive } from '../../../src/service/backup/archive/archive.ts';
-import { openArchive } from '../../../src/service/backup/archive/open.ts';
+import { openArchive, openToRestore } from '../../../src/service/backup/archive/open.ts';
+import { useEnvironment } from './bucket.ts';
 
 async function archiveAt(t: ExecutionContext, respond: RequestListener): Promise<Archive> {
   const server = createServer(respond).listen(0, '127.0.0.1');
   await once(server, 'listening');
-  Object.assign(process.env, {
+  useEnvironment({
     AWS_ENDPOINT_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    AWS_ACCESS_KEY_ID: 'example-access-key',
-    AWS_SECRET_ACCESS_KEY: 'example-secret-key',
-    AWS_EC2_METADATA_DISABLED: 'true',
   });
   const archive = await openArchive('s3://backups');
   t.teardown(() => {
@@ -40,4 +38,28 @@ test.serial('a huge response is not read into memory', async (t) => {
   });
   await t.throwsAsync(archive.prepare(), { message: /response is too large/ });
   t.true(sent < 100);
+});
+
+test.serial('the first version of a file is found on a later page of the listing', async (t) => {
+  const version = (id: string, size: number, isLatest = false) =>
+    `<Version><Key>a</Key><VersionId>${id}</VersionId><IsLatest>${isLatest}</IsLatest><Size>${size}</Size><ETag>${id}</ETag>` +
+    '<LastModified>2027-01-01T00:00:00Z</LastModified></Version>';
+  const next =
+    '<IsTruncated>true</IsTruncated><NextKeyMarker>a</NextKeyMarker><NextVersionIdMarker>second</NextVersionIdMarker>';
+  await archiveAt(t, ({ url = '' }, response) => {
+    const query = new URLSearchParams(url.split('?')[1]);
+    if (query.has('versionId')) return response.end(query.get('versionId'));
+    const versions =
+      query.get('version-id-marker') === 'second'
+        ? version('first', 5)
+        : next + version('third', 1, true) + version('second', 2);
+    const page = query.has('versions')
+      ? versions
+      : '<Contents><Key>a</Key><Size>1</Size><ETag>third</ETag></Contents>';
+    return response.end(`<Result><Name>backups</Name>${page}</Result>`);
+  });
+  const archive = await openToRestore('s3://backups');
+  t.teardown(() => archive.close());
+  t.like(await archive.list(''), { files: [{ name: 'a', size: 5, hidden: 'overwritten' }] });
+  t.is(`${Buffer.from(await archive.read('a', 0, 5))}`, 'first');
 });

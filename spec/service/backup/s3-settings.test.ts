@@ -5,13 +5,11 @@ import { mock } from 'node:test';
 import test from 'ava';
 import { openArchive } from '../../../src/service/backup/archive/open.ts';
 import { freePorts } from '../../cluster/processes.ts';
+import { useEnvironment } from './bucket.ts';
 
 const [closedPort] = await freePorts(1);
-Object.assign(process.env, {
+useEnvironment({
   AWS_ENDPOINT_URL: `http://127.0.0.1:${closedPort}`,
-  AWS_ACCESS_KEY_ID: 'example-access-key',
-  AWS_SECRET_ACCESS_KEY: 'example-secret-key',
-  AWS_EC2_METADATA_DISABLED: 'true',
   AWS_MAX_ATTEMPTS: '1',
 });
 

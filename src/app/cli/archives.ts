@@ -2,10 +2,10 @@
 import { ago, bytes, count, plural } from '../../../dashboard/format.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { timeIn } from '../../counter/policy/syntax.ts';
-import { type Archive, type Chain, hasFullFile, lastOf } from '../../service/backup/archive/archive.ts';
+import { type Archive, type Chain, lastOf } from '../../service/backup/archive/archive.ts';
 import { type ClusterBackups, clustersIn } from '../../service/backup/archive/catalog.ts';
 import type { Verdict } from '../../service/backup/archive/chain.ts';
-import { openArchive } from '../../service/backup/archive/open.ts';
+import { openToRestore } from '../../service/backup/archive/open.ts';
 import { EXIT_CODES } from './exit.ts';
 import { formatTime, ProgressLine, table } from './output.ts';
 
@@ -85,7 +85,7 @@ export interface BackupsOptions extends Pick<Moment, 'cluster'> {
 
 /** Lists what can be restored. Resolves with the exit code, which says whether any chain is damaged. */
 export async function listBackups(location: string, options: BackupsOptions): Promise<number> {
-  const archive = await openArchive(location);
+  const archive = await openToRestore(location);
   const progress = new ProgressLine();
   const clusters = [];
   try {
@@ -100,7 +100,7 @@ export async function listBackups(location: string, options: BackupsOptions): Pr
     };
     for (const cluster of found)
       clusters.push(
-        await reportOf(cluster, (chain) => (options.verify ? cluster.verify(chain, onFile) : byNames(chain))),
+        await reportOf(cluster, (chain) => cluster.assess(chain, options.verify === true, onFile)),
       );
   } finally {
     progress.end();
@@ -124,12 +124,6 @@ function sizeOf(chains: readonly Chain[]): number {
   return chains.flatMap(({ files }) => files).reduce((sum, { size }) => sum + size, 0);
 }
 
-/** What the names of a chain's files reveal. */
-function byNames(chain: Chain): Verdict {
-  if (hasFullFile(chain)) return { intact: chain.files.length, damage: null };
-  return { intact: 0, damage: `the file before ${chain.files[0]?.path} is missing` };
-}
-
 /** A cluster in the output of `--json`. `from` and `to` are the first and the last usable time, or null if none is. */
 async function reportOf(cluster: ClusterBackups, judge: (chain: Chain) => Verdict | Promise<Verdict>) {
   const chains = [];
@@ -142,6 +136,7 @@ async function reportOf(cluster: ClusterBackups, judge: (chain: Chain) => Verdic
       from: last === undefined ? null : formatTime(chain.start),
       to: last === undefined ? null : formatTime(last.time),
       files: chain.files.length,
+      hidden: chain.files.filter((file) => file.hidden !== undefined).length,
       bytes: sizeOf([chain]),
       damage,
     });
@@ -151,6 +146,10 @@ async function reportOf(cluster: ClusterBackups, judge: (chain: Chain) => Verdic
   return { id: cluster.id, from: times[0] ?? null, to: times.at(-1) ?? null, records, chains };
 }
 
+const HIDDEN_NOTE =
+  '* Has files that were deleted or overwritten, which are read from their old versions. Those stay in the bucket until\n' +
+  '  a lifecycle rule with NoncurrentVersionExpiration removes them. See docs/backup.md#lifecycle-rule';
+
 function formatCluster({ id, from, to, records, chains }: Awaited<ReturnType<typeof reportOf>>): string {
   const size = records === null ? '' : ` It has about ${plural(records, 'record')}.`;
   const rows = chains.map((chain) => [
@@ -158,7 +157,7 @@ function formatCluster({ id, from, to, records, chains }: Awaited<ReturnType<typ
     chain.from ?? '–',
     chain.to ?? '–',
     count(chain.files),
-    bytes(chain.bytes),
+    bytes(chain.bytes) + (chain.hidden > 0 ? ' *' : ''),
   ]);
   return [
     to === null
@@ -166,6 +165,7 @@ function formatCluster({ id, from, to, records, chains }: Awaited<ReturnType<typ
       : `Cluster ${id} has backups from ${from} to ${to}, which was ${ago(Date.parse(to))} ago.${size}`,
     '',
     table([['NODE', 'FROM', 'TO', 'FILES', 'SIZE'], ...rows]),
+    ...(chains.some(({ hidden }) => hidden > 0) ? [HIDDEN_NOTE] : []),
     ...chains.flatMap(({ damage }) => (damage === null ? [] : `Damaged: ${damage}`)),
   ].join('\n');
 }

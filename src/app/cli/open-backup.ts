@@ -4,7 +4,7 @@ import { type FileHandle, open, stat, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
-import { ago } from '../../../dashboard/format.ts';
+import { ago, plural } from '../../../dashboard/format.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { unlessGiven } from '../../base/runtime/node-command.ts';
@@ -12,7 +12,7 @@ import { PRIVATE_MODE } from '../../base/runtime/private-file.ts';
 import { governYoungGeneration } from '../../base/runtime/young-generation.ts';
 import { lastOf } from '../../service/backup/archive/archive.ts';
 import { mergedChain } from '../../service/backup/archive/chain.ts';
-import { openArchive } from '../../service/backup/archive/open.ts';
+import { openToRestore } from '../../service/backup/archive/open.ts';
 import type { OnInvalid } from '../../service/backup/convert.ts';
 import { BackupParser, InvalidBackup } from '../../service/backup/file.ts';
 import { type BackupRecord, isEntry } from '../../service/backup/records.ts';
@@ -185,9 +185,14 @@ async function openMoment(
 ): Promise<Opened> {
   const at = parseMoment(selection);
   limitGarbage();
-  const archive = files.adopt(await openArchive(location), (one) => one.close());
+  const archive = files.adopt(await openToRestore(location), (one) => one.close());
   const cluster = await chooseCluster(archive, selection.cluster, at);
   const chain = await cluster.momentAt(at);
+  const hidden = chain.files.filter((file) => file.hidden !== undefined).length;
+  if (hidden > 0)
+    console.error(
+      `Reading ${plural(hidden, 'file')} from old versions in the bucket, because of later deletes or overwrites.`,
+    );
   const chunks = () => mergedChain(archive, chain, filter.has);
   const moment = formatTime(lastOf(chain).time);
   try {

@@ -512,7 +512,7 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
 async function openBackup(settings: Settings, log: Log, metrics: Metrics): Promise<ContinuousBackup | null> {
   const { backup: location, backupInterval: interval, backupRetention: retention } = settings;
   if (!location) return null;
-  const [archive, localPaths] = [await openArchive(location), ['/', settings.data]];
+  const [archive, localPaths] = [await openArchive(location, log), ['/', settings.data]];
   const backup = new ContinuousBackup({ archive, localPaths, interval, retention, log });
   metrics.backup = backup;
   return backup;

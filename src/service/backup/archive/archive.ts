@@ -8,11 +8,29 @@
  *     STORE-ID/20270104T120000.000Z/20270104T120100.000Z.ndjson.gz
  */
 import type { Readable } from 'node:stream';
+import type { Log } from '../../../base/observe/log.ts';
 
 /** What a folder contains, in no particular order. Names have no slash, and sizes are in bytes. */
 export interface FolderContents {
   readonly folders: readonly string[];
-  readonly files: readonly ({ readonly name: string } & Pick<ArchivedFile, 'size' | 'tag'>)[];
+  readonly files: readonly ListedFile[];
+}
+
+export type ListedFile = { readonly name: string } & Omit<ArchivedFile, 'path' | 'time'>;
+
+/** For how many milliseconds a request to a bucket is retried. */
+export interface Patience {
+  /** Until the store has responded once, because its address may simply be wrong. */
+  readonly first: number;
+  readonly upload: number;
+  readonly other: number;
+}
+
+export interface BucketOptions {
+  readonly patience: Patience;
+  /** Files never change, so a later version of one is damage, and its first version undoes that. */
+  readonly readsFirstVersions: boolean;
+  readonly log: Log;
 }
 
 /**
@@ -28,7 +46,7 @@ export interface Archive {
   list(folder: string): Promise<FolderContents>;
   /** Resolves once the file is durable. If `content` fails, no file appears. */
   put(path: string, content: Readable): Promise<void>;
-  /** Resolves with up to `length` bytes from the offset `start`, which must be within the file. */
+  /** Resolves with up to `length` bytes from the offset `start`, which must be within the file. An InvalidBackup concerns only this file. */
   read(path: string, start: number, length: number): Promise<Uint8Array>;
   /** Succeeds if the file doesn't exist. */
   delete(path: string): Promise<void>;
@@ -44,6 +62,10 @@ export interface ArchivedFile {
   readonly size: number;
   /** Changes whenever the file's content may have, like an ETag. */
   readonly tag?: string | undefined;
+  /** Set if only an old version in a bucket has the file, with what has happened to it. */
+  readonly hidden?: 'deleted' | 'overwritten';
+  /** Set if only reading tells whether it is usable: it is in Glacier, or its chain is hidden and has lost files. */
+  readonly isDoubtful?: true;
 }
 
 export interface Chain {

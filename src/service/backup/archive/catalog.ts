@@ -1,6 +1,14 @@
 /** Lists what an archive has, and selects the chain that restores a given moment. */
 import type { BackupHeader } from '../file.ts';
-import { type Archive, type ArchivedFile, type Chain, chainsOf, lastOf, storesIn } from './archive.ts';
+import {
+  type Archive,
+  type ArchivedFile,
+  type Chain,
+  chainsOf,
+  hasFullFile,
+  lastOf,
+  storesIn,
+} from './archive.ts';
 import { foundersIn, headerOf, type Verdict, verifyChain } from './chain.ts';
 
 /** Node IDs are random UUIDs, so this many digits tell the clusters apart. */
@@ -43,7 +51,7 @@ export class ClusterBackups {
    * of a file selects that file, so that a time that was printed restores what was printed.
    */
   async momentAt(at: number): Promise<Chain> {
-    const candidates = [];
+    const candidates: { chain: Chain; header: BackupHeader | null }[] = [];
     for (const whole of this.chains) {
       const chain = { ...whole, files: whole.files.filter(({ time }) => time <= at) };
       if (chain.files.length > 0 && (await this.#wasUnderWay(chain, at))) chain.files.pop();
@@ -52,7 +60,8 @@ export class ClusterBackups {
     const exact = candidates.filter(({ chain }) => lastOf(chain).time === at);
     candidates.sort((a, b) => lastOf(a.chain).time - lastOf(b.chain).time);
     // A file whose position is unreadable may be the latest, and the caller must find out that it is damaged.
-    return (exact.length > 0 ? exact : candidates).reduce((best, one) =>
+    const known = candidates.filter((one) => one.header !== null || one === candidates.at(-1));
+    return (exact.length > 0 ? exact : known).reduce((best, one) =>
       one.header === null || best.header === null || one.header.position >= best.header.position ? one : best,
     ).chain;
   }
@@ -73,12 +82,28 @@ export class ClusterBackups {
 
   /** The latest time up to `at` whose moment is intact, or null if there is none. It reads each chain at most once. */
   async lastUsable(at: number): Promise<number | null> {
-    const times = this.chains.flatMap(({ files }) => files.map(({ time }) => time));
-    for (const time of times.filter((one) => one <= at).sort((a, b) => b - a)) {
+    const files = this.chains.flatMap((chain) =>
+      chain.files.map(({ time }, index) => ({ chain, time, index })),
+    );
+    for (const { chain, time, index } of files
+      .filter((one) => one.time <= at)
+      .sort((a, b) => b.time - a.time)) {
+      // This saves reading a header for each file of an unusable chain.
+      if ((await this.verify(chain)).intact <= index) continue;
       const moment = await this.momentAt(time);
       if ((await this.verify(moment)).intact >= moment.files.length) return time;
     }
     return null;
+  }
+
+  /** How much of `chain` to list as usable. Unless `isThorough`, it is read only if the listing has raised a doubt. */
+  async assess(chain: Chain, isThorough: boolean, onFile?: (file: ArchivedFile) => void): Promise<Verdict> {
+    if (!isThorough && !chain.files.some(({ isDoubtful }) => isDoubtful)) return byNames(chain);
+    const { intact, damage } = await this.verify(chain, onFile);
+    // Gaps are normal in a chain that was pruned, while a lifecycle rule is removing its old versions.
+    const isExpiring =
+      damage?.endsWith('is missing') && chain.files.every(({ hidden }) => hidden === 'deleted');
+    return { intact, damage: isExpiring ? null : damage };
   }
 
   /** Verifies the whole chain that `part` is from. See `verifyChain`. */
@@ -93,29 +118,61 @@ export class ClusterBackups {
   }
 }
 
+/** What the names of a chain's files reveal. */
+function byNames(chain: Chain): Verdict {
+  if (hasFullFile(chain)) return { intact: chain.files.length, damage: null };
+  return { intact: 0, damage: `the file before ${chain.files[0]?.path} is missing` };
+}
+
+/**
+ * A lifecycle rule removes the old versions of a pruned chain one by one. Once its full file is gone, the others are only
+ * leftovers, and no sign of damage.
+ */
+function withoutLeftovers(chain: Chain): Chain[] {
+  const files = hasFullFile(chain) ? chain.files : chain.files.filter(({ hidden }) => hidden !== 'deleted');
+  return files.length === 0 ? [] : [{ ...chain, files }];
+}
+
+/** Two files of each chain are enough to tell its cluster, even if thousands are in Glacier. */
+function endsOf(chain: Chain): Chain {
+  return { ...chain, files: chain.files.filter((_, at, { length }) => at === 0 || at === length - 1) };
+}
+
+/** Folders that are from the same cluster. */
+interface Group {
+  readonly founders: readonly string[];
+  readonly stores: readonly string[];
+  readonly chains: readonly Chain[];
+}
+
+function merged(groups: readonly Group[]): Group {
+  return {
+    founders: groups.flatMap(({ founders }) => founders).sort(),
+    stores: groups.flatMap(({ stores }) => stores),
+    chains: groups.flatMap(({ chains }) => chains),
+  };
+}
+
 /**
  * The clusters that have backups in the archive, oldest first. Each file names a majority of its cluster's founders, and no
  * store founds two clusters, so two folders are from the same cluster exactly if they have a founder in common.
  */
 export async function clustersIn(archive: Archive): Promise<ClusterBackups[]> {
-  let groups: { founders: string[]; stores: string[]; chains: Chain[] }[] = [];
+  let groups: Group[] = [];
   for (const store of await storesIn(archive)) {
-    const chains = await chainsOf(archive, store);
+    const chains = (await chainsOf(archive, store)).flatMap(withoutLeftovers);
     if (chains.length === 0) continue;
-    const own = { founders: [...(await foundersIn(archive, chains))], stores: [store], chains };
+    const own = { founders: [...(await foundersIn(archive, chains.map(endsOf)))], stores: [store], chains };
     // The store itself counts too, so that a founder's folder is recognized even if all of its files are damaged.
     const ids = [...own.founders, store];
     const related = groups.filter(({ founders, stores }) =>
       [...founders, ...stores].some((id) => ids.includes(id)),
     );
-    const all = [...related, own];
-    groups = groups.filter((group) => !related.includes(group));
-    groups.push({
-      founders: all.flatMap(({ founders }) => founders).sort(),
-      stores: all.flatMap(({ stores }) => stores),
-      chains: all.flatMap((group) => group.chains),
-    });
+    groups = [...groups.filter((group) => !related.includes(group)), merged([...related, own])];
   }
+  // Nothing suggests that folders without a readable file are from different clusters.
+  const unknown = groups.filter(({ founders }) => founders.length === 0);
+  if (unknown.length > 0) groups = [...groups.filter((group) => !unknown.includes(group)), merged(unknown)];
   return groups
     .map(({ founders, stores, chains }) => new ClusterBackups(archive, [...founders, ...stores], chains))
     .sort((a, b) => a.earliest - b.earliest);

@@ -18,7 +18,7 @@ export interface Pruning {
  * or each repair would leave a folder behind forever. It never touches the folders of another cluster, so an empty or restored
  * cluster can't age out the backups of the one that it replaces.
  *
- * Rejects at the first request that fails, such as a delete that an object lock forbids.
+ * Rejects at the first request that fails, such as a delete that the bucket's policy forbids.
  */
 export async function prune(archive: Archive, pruning: Pruning, signal: AbortSignal): Promise<void> {
   const { store, cluster, members, before } = pruning;
