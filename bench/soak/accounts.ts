@@ -98,7 +98,7 @@ export class Accounts {
   /** Throws unless all values, credits and lines are exact, and a billing job's report has the same closed periods. */
   async verify(client: FailoverClient, node: NodeProcess): Promise<void> {
     const until = Date.now() - CLOSED_MS;
-    const query = `prefix=${PREFIX}&ended=2000-01-01..${new Date(until).toISOString()}`;
+    const query = `prefix=${PREFIX}&ended=..${new Date(until).toISOString()}`;
     const report = await eventually(`node ${node.id} returns a usage report`, async () => {
       const { status, body } = await node.request('GET', `/usage?${query}`);
       return status === 200 ? body : null;

@@ -24,7 +24,6 @@ INVOICES = """(
     name TEXT, plan TEXT, start TEXT, end TEXT, used TEXT, amount TEXT,
     unit TEXT, included TEXT, credited TEXT, over TEXT, PRIMARY KEY (name, plan, start, end)
 )"""
-EPOCH = "1970-01-01T00:00:00.000Z"
 
 
 def timestamp(text):
@@ -95,13 +94,14 @@ def check_credits(quorate, usage, prices):
             )
 
 
-def bill(database, quorate, prefix, until, prices):
+def bill(database, quorate, prefix, since, until, prices):
     """Returns the new invoices, and whether every period that ended by `until` is now billed."""
     with database:
         # Lock before reading the position, so that a second copy of the job can't bill the same range.
         database.execute("BEGIN IMMEDIATE")
         position = database.execute("SELECT billed_through FROM positions WHERE prefix = ?", [prefix]).fetchone()
-        since = position[0] if position else EPOCH
+        # Without either, the report goes back as far as the policy's history.
+        since = max(position[0] if position else "", since)
         if since >= until:
             return [], True
         report = quorate.usage_report(prefix=prefix, ended=(since, until))
@@ -121,6 +121,7 @@ def main():
     parser.add_argument("prefix")
     prices = "per unit: one price for all usage that credits didn't pay for, or INCLUDED,CREDITED,OVER"
     parser.add_argument("--price", type=price, nargs="+", required=True, metavar="PLAN=PRICE", help=prices)
+    parser.add_argument("--since", type=timestamp, help="skip the periods that ended by then, even if they aren't billed")
     parser.add_argument("--until", type=timestamp, default=recently, help="default: five minutes ago")
     parser.add_argument("--timeout", type=float, default=30, help="seconds to keep retrying the report")
     args = parser.parse_args()
@@ -131,7 +132,7 @@ def main():
     try:
         database = sqlite3.connect(args.database, timeout=600, isolation_level=None)
         create_tables(database)
-        invoices, is_complete = bill(database, quorate, args.prefix, args.until, dict(args.price))
+        invoices, is_complete = bill(database, quorate, args.prefix, args.since or "", args.until, dict(args.price))
     except (QuorateError, sqlite3.Error) as error:
         print(f"nothing was billed: {error}", file=sys.stderr)
         # Without a status, the call ran out of time.

@@ -126,6 +126,15 @@ export function billing(stripe: Stripe, quorate: Quorate, webhookSecret: string)
       const { customer, payment_intent, metadata, amount: paid, amount_refunded } = data.object;
       const amount = (BigInt(`${metadata.credits}`) * BigInt(amount_refunded)) / BigInt(paid);
       await quorate.revokeCredits(callsOf(customer), `${payment_intent}`, { amount, note });
+    } else if (
+      type === 'charge.dispute.closed' &&
+      data.object.status === 'lost' &&
+      data.object.payment_intent
+    ) {
+      const { customer, id, metadata } = await stripe.paymentIntents.retrieve(
+        idOf(data.object.payment_intent),
+      );
+      if (metadata.credits) await quorate.revokeCredits(callsOf(customer), id, { note });
     }
   }
 

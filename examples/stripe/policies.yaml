@@ -6,7 +6,7 @@ policies:
     default: free
     plans:
       free: { limit: 100/month }
-      trial: { limit: 1000/month }
+      trial: { limit: [1000/month, 1000/31d] } # The second spans a renewal within the trial.
       starter: { limit: 10000/month }
       pro: { limit: 30000/month, overage: 20000, lowBalance: 1000 }
   seats:

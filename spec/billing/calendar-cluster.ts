@@ -70,7 +70,7 @@ export class CalendarCluster {
 
   /** The periods under `prefix` that have ended by `time`. */
   async report(prefix: string, time: string): Promise<Row[]> {
-    const lines = await this.succeed(`GET /usage?prefix=${prefix}&ended=2000-01-01..${time}`);
+    const lines = await this.succeed(`GET /usage?prefix=${prefix}&ended=..${time}`);
     return lines.split('\n').flatMap((line) => (line === '' ? [] : JSON.parse(line)));
   }
 

@@ -128,7 +128,7 @@ async function run(t: ExecutionContext, months: number) {
     const outcome =
       code === null ? 'killed' : code === 0 ? 'complete' : /holds/.test(errors) ? 'not final' : 'no report';
     jobs.push(outcome);
-    const ended = `2000-01-01..${new Date(until).toISOString()}`;
+    const ended = `..${new Date(until).toISOString()}`;
     const rows = await fetch(`${url}/usage?prefix=api:&ended=${ended}`)
       .then((one) => one.text())
       .catch(() => '');
@@ -158,7 +158,7 @@ async function run(t: ExecutionContext, months: number) {
       .sort();
   let report: string[] = [];
   for (const node of site.nodes) {
-    report = await site.report(node, `prefix=api:&ended=2000-01-01T00:00:00Z..${until}`);
+    report = await site.report(node, `prefix=api:&ended=..${until}`);
     t.deepEqual(
       lines(invoices),
       lines(report.map((line) => JSON.parse(line))),

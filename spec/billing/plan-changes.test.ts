@@ -39,6 +39,15 @@ async function customer(t: ExecutionContext, today: string, name = 'api:a') {
   return {
     port,
     send,
+    use: (amount: number) => send('POST', '', amount),
+    left: async () => Number((await send('GET', '/quota')).remaining),
+    /** Each is like `02-15..03-18 trial 1000`. */
+    async months() {
+      const { periods }: { periods: Record<string, string>[] } = await send('GET', '/usage');
+      return periods
+        .filter(({ unit }) => unit === 'month')
+        .map(({ start, end, plan, used }) => `${start?.slice(5, 10)}..${end?.slice(5, 10)} ${plan} ${used}`);
+    },
     subscribe: (subscription: object, key?: string) => send('PUT', '/plan', subscription, key),
     travelTo: (day: string) => Object.assign(clock, { now: Date.parse(on(day)) }),
   };
@@ -75,4 +84,57 @@ test('a move to an unlimited allowance says that the credits will wait', async (
   t.regex(`${(await client.setPlan('api:a', { plan: 'flat' }, { key: 'js' })).warning}`, waits);
   const node = `127.0.0.1:${port}`;
   t.regex((await quorate('plan', 'set', 'api:a', 'flat', '--key', 'cli', '--node', node)).errors, waits);
+});
+
+for (const name of ['api:a', 'plain:a'])
+  test(`a used-up trial of ${name} gets no second allowance when it is extended`, async (t) => {
+    const { subscribe, use, left, travelTo } = await customer(t, '03-01', name);
+    await subscribe({ plan: 'trial', anchor: on('03-15') });
+    await use(1_000);
+    await subscribe({ plan: 'trial', anchor: on('03-18') });
+    t.is(await left(), 0);
+    travelTo('03-17');
+    t.is(await left(), 0);
+    travelTo('03-18');
+    t.is(await left(), 1_000);
+  });
+
+for (const [title, anchor, end, next] of [
+  ['earlier', '05-01', '05-01', '06-01'],
+  ['by a week, past a boundary of the new cycle', '05-21', '05-21', '06-21'],
+  ['by months', '08-21', '05-21', '06-21'],
+] as const)
+  test(`a period whose end is moved ${title} keeps its usage and its holds`, async (t) => {
+    const { send, subscribe, use, months, travelTo } = await customer(t, '04-15');
+    await subscribe({ plan: 'trial', anchor: on('04-14') });
+    await use(600);
+    await send('PUT', '/holds/job?ttl=1h', 50);
+    const moved = { plan: 'trial', anchor: on(anchor), until: 'period-end', then: { plan: 'pro' } };
+    for (const _ of ['attempt', 'retry'])
+      t.like(await subscribe(moved, 'key'), { assignment: { until: on(end) } });
+    await send('POST', '/holds/job/commit', 50);
+    travelTo('04-30');
+    await use(1);
+    travelTo(end);
+    await use(7);
+    t.deepEqual(await months(), [`04-14..${end} trial 651`, `${end}..${next} pro 7`]);
+  });
+
+test('a weekly limit keeps its usage too', async (t) => {
+  const { subscribe, use, left } = await customer(t, '04-15');
+  await subscribe({ plan: 'pro', anchor: on('04-14') });
+  await use(5_000);
+  await subscribe({ plan: 'pro', anchor: on('05-22') });
+  t.is(await left(), 1_000);
+});
+
+test('going back to the original anchor undoes a move, and a new subscription starts a period', async (t) => {
+  const { subscribe, use, months } = await customer(t, '04-20');
+  await subscribe({ plan: 'trial', anchor: on('01-14') });
+  await use(600);
+  for (const anchor of ['05-21', '01-14']) await subscribe({ plan: 'trial', anchor: on(anchor) });
+  await use(1);
+  await subscribe({ plan: 'pro', anchor: on('04-20') });
+  await use(7);
+  t.deepEqual(await months(), ['04-14..05-14 trial 601', '04-20..05-20 pro 7']);
 });

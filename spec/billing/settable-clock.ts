@@ -17,6 +17,8 @@ export async function travelTo(file: string, time: string, nodes: readonly NodeP
   const ended = [62_000, 61_000].map((ago) => new Date(Date.parse(time) - ago).toISOString()).join('..');
   for (const node of nodes)
     await eventually(`node ${node.id} reaches ${time}`, async () =>
-      (await node.request('GET', `/usage?prefix=none&ended=${ended}`)).status === 200 ? true : null,
+      [200, 404].includes((await node.request('GET', `/usage?prefix=none&ended=${ended}`)).status)
+        ? true
+        : null,
     );
 }

@@ -57,7 +57,7 @@ export class Site {
   async travelTo(time: number): Promise<void> {
     this.setClocks(time);
     const ended = [62_000, 61_000].map((ago) => new Date(time - ago).toISOString()).join('..');
-    await Promise.all(this.nodes.map((node) => this.report(node, `prefix=none&ended=${ended}`)));
+    await Promise.all(this.nodes.map((node) => this.report(node, `prefix=api:none&ended=${ended}`)));
   }
 
   /** Retries a usage report until it succeeds, and returns its lines. */

@@ -41,6 +41,7 @@ export class StripeStub {
   readonly invoices: Invoice[] = [];
   /** Those that Stripe has created for subscriptions. */
   readonly subscriptionInvoices: Listed[] = [];
+  readonly payments: Listed[] = [];
   /** The responses by idempotency key, which Stripe keeps for a day. */
   readonly keys = new Map<string, string>();
   /** Called after a response is computed, and before it is sent. If it throws, the response is an error. */
@@ -102,6 +103,8 @@ export class StripeStub {
         this.subscriptions.find(({ id }) => id === parameters.get('subscription'))?.items ?? [],
         parameters,
       );
+    if (request.startsWith('GET /v1/payment_intents/'))
+      return this.payments.findLast(({ id }) => request.endsWith(`/${id}`));
     if (request === 'GET /v1/invoices')
       return pageOf([...this.invoices, ...this.subscriptionInvoices], parameters, [
         'customer',

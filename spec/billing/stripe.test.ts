@@ -131,11 +131,9 @@ class Customer {
   }
 
   topUp(id: string, credits: number): SignedEvent {
-    return stub.event('payment_intent.succeeded', {
-      id,
-      customer: this.id,
-      metadata: { credits: `${credits}` },
-    });
+    const payment = { id, customer: this.id, metadata: { credits: `${credits}` } };
+    stub.payments.push(payment);
+    return stub.event('payment_intent.succeeded', payment);
   }
 
   /** Of a payment of $10. `cents` is the total so far. */
@@ -350,7 +348,7 @@ test.serial('a misspelled plan fails the webhook, instead of downgrading the cus
 });
 
 test.serial(
-  'a trial stays a trial if it is extended, has a setup fee or follows a failed payment',
+  'a trial and its usage stay if it is extended, has a setup fee or follows a failed payment',
   async (t) => {
     const customer = new Customer('cus_extended');
     const old = customer.add('starter', '01-01T00:00');
@@ -361,7 +359,8 @@ test.serial(
     t.is(await customer.after(subscription.trial('04-10T09:00', '04-24T09:00')), 'trial 1000 3');
     subscription.invoice('subscription_cycle', 3_000, 'void');
     subscription.invoice('subscription_update', 0);
-    t.is(await customer.after(subscription.trial('04-10T09:00', '05-01T09:00')), 'trial 1000 3');
+    await customer.use(1_000);
+    t.is(await customer.after(subscription.trial('04-10T09:00', '05-01T09:00')), 'trial 0 3');
   },
 );
 
@@ -387,7 +386,7 @@ test.serial(
   },
 );
 
-test.serial('a paying customer whose trial_end is moved keeps their plan throughout', async (t) => {
+test.serial('a paying customer whose trial_end is moved keeps their plan and their usage', async (t) => {
   // In the classic billing mode, `trial_start` stays that of the first trial, if there was one.
   const histories = [
     { id: 'never', trialStart: '04-21T09:00', paidFor: 'subscription_create' },
@@ -404,13 +403,13 @@ test.serial('a paying customer whose trial_end is moved keeps their plan through
     await customer.use(5_000);
     // Each change during the free time adds an invoice of $0.
     for (let count = 0; count < 12; count += 1) subscription.invoice('subscription_update', 0);
-    t.is(await customer.after(subscription.trial(trialStart, '05-21T09:00')), 'pro 50000 3', id);
+    t.is(await customer.after(subscription.trial(trialStart, '05-21T09:00')), 'pro 45000 3', id);
     await customer.use(2_000);
     customers.push(customer);
   }
   const all = async () => [...new Set(await Promise.all(customers.map((customer) => customer.left())))];
   await travelTo('05-21T08:00');
-  t.deepEqual(await all(), ['pro 48000 3']);
+  t.deepEqual(await all(), ['pro 43000 3']);
   await travelTo('05-21T09:00');
   t.deepEqual(await all(), ['pro 50000 3']);
 });
@@ -479,4 +478,22 @@ test.serial("an overage invoice has its subscription's taxes, collection method 
       lines: { data: [{ parameters: { tax_behavior: 'inclusive', tax_rates: undefined } }] },
     },
   ]);
+});
+
+test.serial('a trial of 31 days has one allowance, although a month is shorter', async (t) => {
+  const customer = new Customer('cus_long');
+  await onWebhook(...customer.add('pro', '06-25T09:00').trial('06-25T09:00', '07-26T09:00'));
+  await customer.use(1_000);
+  await travelTo('06-27T09:00');
+  t.is(await customer.left(), 'trial 0 3');
+  await travelTo('07-26T09:00');
+  t.is(await customer.left(), 'pro 50000 3');
+});
+
+test.serial('a chargeback revokes the credits of its top-up, unless it is won', async (t) => {
+  const customer = new Customer('cus_disputed');
+  const closed = (status: string) => stub.event('charge.dispute.closed', { payment_intent: 'pi_9', status });
+  await onWebhook(...customer.topUp('pi_9', 1_000));
+  t.is(await customer.after(closed('won')), 'free 1100 1');
+  t.is(await customer.after(closed('lost')), 'free 100 1');
 });

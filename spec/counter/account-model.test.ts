@@ -44,11 +44,18 @@ const RARE_WITH_SWITCHES = [
   'a commit to a closed period',
 ];
 
+const RARE_WITH_MOVES = [
+  'an end was moved earlier',
+  'an end was moved later',
+  'a period with holds was moved',
+];
+
 for (const [title, workload, rare] of [
   ['on what fits, and on who pays', 'accounts', RARE],
   ['while its history changes, TTLs end and amounts saturate', 'history', RARE_WITH_CHANGES],
   ['with two calendar limits, and with holds from before its history', 'caps', RARE_WITH_CAPS],
   ['near its limit, while its terms change under live holds', 'switches', RARE_WITH_SWITCHES],
+  ['while the end of its period is moved', 'anchors', RARE_WITH_MOVES],
 ] as const)
   test(`an account agrees with the reference model ${title}`, (t) => {
     const seen = new Set<string>();

@@ -4,10 +4,12 @@ import { deepStrictEqual, equal, ok } from 'node:assert/strict';
 import { UNLIMITED } from '../../src/base/limits.ts';
 import { rowsAbove } from '../../src/consensus/register/recent-entries.ts';
 import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
+import { changeOf } from '../../src/counter/entries/change.ts';
 import { decodeContent } from '../../src/counter/entries/entry.ts';
 import { boundsAt, UNBOUNDED, withTerms } from '../../src/counter/limits/bounds.ts';
 import { partsOf } from '../../src/counter/limits/calendar.ts';
 import type { Limit } from '../../src/counter/limits/meters.ts';
+import { movesBetween } from '../../src/counter/limits/moves.ts';
 import type { Policy } from '../../src/counter/limits/policy.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
 import { decodeState } from '../../src/counter/machine.ts';
@@ -29,6 +31,7 @@ import {
   cycleOfCap,
   HOUR,
   type Hold,
+  historyOf,
   LENGTHS,
   type Period,
   type Plan,
@@ -53,9 +56,9 @@ const PLANS = [
  * `history` has changes of `history`, fixed TTLs and saturation, in place of the changes of zone and idle TTLs of `accounts`.
  * `caps` is either or both of them. It adds a second calendar limit that comes and goes, holds from before
  * `history` is turned on, and saturation while blocked. `switches` keeps one plan near its limit, and changes only `history` and the
- * billing unit, so that few holds have an excuse for exceeding the overage.
+ * billing unit, so that few holds have an excuse for exceeding the overage. `anchors` is `accounts` with weeks whose ends are moved.
  */
-export type Workload = 'accounts' | 'history' | 'caps' | 'switches';
+export type Workload = 'accounts' | 'history' | 'caps' | 'switches' | 'anchors';
 
 function limitOf({ unit, anchor, zone }: Cycle, max: number, history: number): Limit {
   const name = zone === 0 ? 'UTC' : `Etc/GMT${zone > 0 ? '-' : '+'}${Math.abs(zone)}`;
@@ -66,7 +69,12 @@ function limitOf({ unit, anchor, zone }: Cycle, max: number, history: number): L
 function policyOf(plan: Plan, expiry: Expiry, isSoft: boolean): Policy {
   const { name, allowance, cap, overage, isBlocked, unit, history, lowBalance } = plan;
   const limits = [limitOf(plan, allowance, history)];
-  if (cap !== undefined) limits.splice(unit === 'day' ? 1 : 0, 0, limitOf(cycleOfCap(plan), cap, history));
+  if (cap !== undefined)
+    limits.splice(
+      unit === 'day' ? 1 : 0,
+      0,
+      limitOf(cycleOfCap(plan), cap, historyOf(plan, cycleOfCap(plan).unit)),
+    );
   const bounds = { ...UNBOUNDED, limits, expiry, mode: isSoft ? ('soft' as const) : undefined };
   const terms = {
     isBlocked,
@@ -100,6 +108,7 @@ class Run {
   readonly #changesZone: boolean;
   readonly #hasCaps: boolean;
   readonly #isSwitching: boolean;
+  readonly #isMoving: boolean;
   readonly #expiry: Expiry;
   /** Without forced writes and revocations, few holds have an excuse for exceeding the overage. */
   readonly #isStrict: boolean;
@@ -118,9 +127,10 @@ class Run {
     const random = new SeededRandom(seed);
     this.#hasCaps = workload === 'caps';
     this.#isSwitching = workload === 'switches';
-    const changesHistory = this.#hasCaps ? random.chance(0.5) : workload !== 'accounts';
+    this.#isMoving = workload === 'anchors';
+    const changesHistory = this.#hasCaps ? random.chance(0.5) : workload !== 'accounts' && !this.#isMoving;
     this.#changesZone = !changesHistory || (this.#hasCaps && random.chance(0.5));
-    const unit = random.pick(['day', 'week'] as const);
+    const unit = this.#isMoving ? 'week' : random.pick(['day', 'week'] as const);
     this.#model = new AccountModel(500_000 * HOUR, {
       ...random.pick(PLANS),
       isBlocked: false,
@@ -163,6 +173,7 @@ class Run {
     else if (dice < 82 && plan.history > 0) this.#credit();
     else if (this.#isSwitching) this.#hold();
     else if (dice < 82) this.#lower();
+    else if (dice < 88 && this.#isMoving && plan.unit === 'week') this.#move();
     else if (dice < 94) this.#changePlan();
     else if (dice < 100) this.#lower();
     else if (dice < 108) this.#changeHistory();
@@ -314,6 +325,20 @@ class Run {
     if (this.#hasCaps && dice < 8)
       model.plan = { ...model.plan, cap: random.pick([0, 80, 200, 600]) || undefined };
     if (model.plan.allowance < plan.allowance) this.#excuse();
+  }
+
+  #move(): void {
+    const model = this.#model;
+    const boundsNow = () => policyOf(model.plan, this.#expiry, false).resolve('', model.now).bounds;
+    const [before, { end }, cap] = [boundsNow(), model.period, this.#caps.get(nameOf(model.period))];
+    const period = model.moveTo(model.now + HOUR * (0.5 + this.#random.below(400)));
+    if (period !== undefined) {
+      this.#caps.set(nameOf(period), cap ?? 0);
+      this.#seen.add(`an end was moved ${period.end < end ? 'earlier' : 'later'}`);
+      if (model.heldIn(period) > 0) this.#seen.add('a period with holds was moved');
+    }
+    const moves = movesBetween(before, boundsNow());
+    this.#send({ type: 'assign', assignment: '', change: changeOf('subscription'), moves }, 'counted');
   }
 
   #switch(): void {

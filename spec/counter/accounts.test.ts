@@ -484,7 +484,7 @@ test('a write under a longer history extends the closed periods, and one under a
   customer.policy = withHistory(1);
   customer.add(0);
   t.deepEqual(customer.at('2030-12-31').lines, ['free 10/0/0']);
-  t.deepEqual(customer.at('2031-03-01').lines, []);
+  t.deepEqual(customer.at('2031-04-01').lines, []);
 });
 
 test("a final row that overlaps another unit's lines gets no plan later", (t) => {

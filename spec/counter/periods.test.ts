@@ -118,7 +118,7 @@ test("a fixed TTL closes the period early, but a set doesn't, and only an erase 
   t.deepEqual(customer.rows(MAR), []);
 });
 
-test('beyond the maximum, the oldest periods of the shortest unit are dropped, and holds keep theirs', (t) => {
+test('beyond the maximum, the oldest totals of a unit are dropped, and holds keep theirs', (t) => {
   const customer = new Customer();
   customer.add(JAN, 99n);
   let now = FEB;
@@ -130,8 +130,8 @@ test('beyond the maximum, the oldest periods of the shortest unit are dropped, a
     );
   customer.run(now, hold('job', 5n, { limits: charge(0n, FEB).limits }));
   const periods = usageOf(loaded(customer.state, customer.stored), now);
-  t.is(periods.length, MAX_CLOSED_PERIODS + 1);
-  t.like([periods[0], periods[1], periods.at(-1)], [{ used: 99n }, { used: 8n }, { held: 5n }]);
+  t.is(periods.length, MAX_CLOSED_PERIODS + 2);
+  t.like([periods[0], periods[1], periods.at(-1)], [{ used: 99n }, { used: 7n }, { held: 5n }]);
 });
 
 test('many sets in one period lose no usage, and push out no earlier period', (t) => {

@@ -32,6 +32,7 @@ import {
   periodEnds,
 } from '../../src/counter/limits/calendar.ts';
 import type { Limit, Meter } from '../../src/counter/limits/meters.ts';
+import { isGap } from '../../src/counter/limits/retention.ts';
 import { counterVote, decodeState } from '../../src/counter/machine.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
@@ -310,7 +311,7 @@ test('a stored response fits in an entry when every billing cycle has an open pe
     }
   const largest = Math.max(...stored.rows.values().map(({ content }) => content.length));
   t.log(`${largest} bytes`);
-  t.is(state.meters.length, 41);
+  t.is(state.meters.filter((one) => !isGap(one)).length, 41);
   t.true(largest <= MAX_ENTRY_BYTES);
 });
 

@@ -24,7 +24,8 @@ const { runSeed, profileOf } = await (mutant.simulation === 'operations'
   : mutant.simulation === 'accounts' ||
       mutant.simulation === 'history' ||
       mutant.simulation === 'caps' ||
-      mutant.simulation === 'switches'
+      mutant.simulation === 'switches' ||
+      mutant.simulation === 'anchors'
     ? accounts(mutant.simulation)
     : simulation(mutant.simulation));
 if (!isPatched()) throw new Error(`the simulation does not load src/${mutant.file}`);

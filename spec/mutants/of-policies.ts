@@ -263,4 +263,20 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     to: '&& false) return;',
     test: ['consensus/engine/policies.test.ts', 'an origin whose clock is wrong'],
   },
+  {
+    name: 'a later anchor brings the renewal forward',
+    breaks: 'Accounts, 7',
+    file: 'counter/limits/moves.ts',
+    from: 'period.ends - 1',
+    to: 'now',
+    test: ['billing/plan-changes.test.ts', 'a period whose end is moved by a week'],
+  },
+  {
+    name: 'a longer history leaves no gap',
+    breaks: 'Retention, 3',
+    file: 'counter/limits/retention.ts',
+    from: 'periods <= old || periods === Infinity',
+    to: 'true',
+    test: ['billing/complete-reports.test.ts', 'raising history'],
+  },
 ];

@@ -67,9 +67,9 @@ async function runModels(): Promise<number> {
     const run = read(await tlc(readModule(moduleOf(name)), name, ['-workers', String(workers)]));
     const isAsExpected =
       run.distinct === expected.distinct &&
-      run.generated === expected.generated &&
+      run.generated === (expected.generated ?? run.generated) &&
       // With several workers, TLC reports only an approximate depth.
-      (run.depth === expected.depth || workers !== 1);
+      (run.depth === (expected.depth ?? run.depth) || workers !== 1);
     const verdict =
       run.violation ?? (isAsExpected ? 'holds' : `holds, but expected ${JSON.stringify(expected)}`);
     if (verdict !== 'holds') failed += 1;

@@ -9,6 +9,9 @@ export const ERRORS = {
     'policy-conflict':
       "The request would erase usage or bypass the limits of the counter's policy, as window and the ttl of a PUT " +
       'do. This request changed nothing. Remove the parameter, or use a name outside the policy.',
+    'history-dropped':
+      'The usage report reaches back to periods that may have been dropped, so it would be incomplete. The message names ' +
+      'the earliest time from which it is complete.',
     'tls-required':
       'The node accepts only TLS connections. Use https://, or pass --tls-ca to the quorate command.',
     'key-ahead':
@@ -38,7 +41,8 @@ export const ERRORS = {
     'not-found': 'The path does not exist.',
     'no-policy':
       "The counter's name does not start with the prefix of any policy on this node, so it cannot have a plan or credits. " +
-      'A write has no effect. Check the name with `quorate policies check`.',
+      'A write has no effect. Check the name with `quorate policies check`. From GET /usage: no policy with history ' +
+      'applies to the prefix.',
     'hold-not-found':
       'The counter has no hold with this ID: it was never placed, or is no longer remembered. A write has no ' +
       'effect on the counter. After a commit gets this error, the ID can no longer be used for a hold.',

@@ -28,8 +28,11 @@ export const MAX_TIME_MS = 2 ** 52;
  * MAX_LIMITS each. The state stores them once per node.
  */
 export const MAX_METERS = 8;
-/** For how many periods a calendar limit can keep its history, and how many closed periods a counter keeps in all. */
+/** A policy's `history`, in months or years. */
 export const MAX_HISTORY = 36;
+/** For how many of its own lengths a period can be kept: an hour, for one year more than MAX_HISTORY. */
+export const MAX_KEPT_PERIODS = (MAX_HISTORY + 1) * 366 * 24;
+/** The closed periods without lines that a counter keeps of each unit. */
 export const MAX_CLOSED_PERIODS = 64;
 /**
  * The meters of a value, including its closed periods. Those with lines are exempt from MAX_CLOSED_PERIODS, and each change of

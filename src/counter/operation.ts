@@ -3,7 +3,7 @@
  * total stays at or below 300". Each kind has one file in ops/, and CONTRIBUTING.md describes how to add another.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../base/bytes.ts';
-import { withinRefundableRuns, withLongerHistory } from './accounts/account.ts';
+import { withinRefundableRuns } from './accounts/account.ts';
 import { type Authored, type Change, decodeAuthor, encodeAuthor } from './entries/change.ts';
 import type { Key } from './entries/entry.ts';
 import type { AnyKind, EntryInput, EntryKind, EntryOutcome, Kind, ScriptEffect } from './kind.ts';
@@ -17,6 +17,7 @@ import {
   underPlan,
   type WithPlan,
 } from './limits/policy.ts';
+import { withLongerHistory } from './limits/retention.ts';
 import { add } from './ops/add.ts';
 import { type Assign, assign, type Decide } from './ops/assign.ts';
 import { commitHold } from './ops/commit-hold.ts';

@@ -50,7 +50,7 @@ export interface UsageReportOptions {
   readonly unit?: Period['unit'] | undefined;
   /** Selects the periods that contain this instant. */
   readonly at?: Date | string | undefined;
-  /** Selects the periods with `from < end <= to`, given as `[from, to]` or `'FROM..TO'`. Every node must be reachable. */
+  /** Selects the periods with `from < end <= to`, given as `[from, to]` or `'FROM..TO'`. With `'..TO'`, it goes back as far as `history` does. Every node must be reachable. */
   readonly ended?: readonly [from: Date | string, to: Date | string] | string | undefined;
 }
 

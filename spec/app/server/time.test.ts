@@ -51,7 +51,7 @@ for (const [nodes, year] of [
     const report = `${server.url}/usage?prefix=api:&unit=month&ended=${year}-01-01T00:00:00Z..${february.toISOString()}`;
     t.like(JSON.parse(await get(report)), { name: 'api:a', used: '15', final: true });
     await server.advanceTime('62d');
-    t.is(await get(report), '');
+    t.regex(await get(report), /may have been dropped/);
     t.is(await quorate.consistentValue('api:a'), 25n);
   });
 

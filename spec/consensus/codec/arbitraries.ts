@@ -307,6 +307,14 @@ const only = fc.array(
 );
 const times = fc.integer({ min: 1, max: 100_000 });
 
+const plannedLimit = fc.record({
+  type: fc.constant('calendar'),
+  max: positive,
+  calendar,
+  ends: fc.tuple(time, time),
+  isPlanned: fc.constant(true),
+});
+
 const limit: fc.Arbitrary<Limit> = fc.oneof(
   fc.record({ type: fc.constant('window'), max: positive, length }),
   fc.record({ type: fc.constant('calendar'), max: positive, calendar, ends: fc.tuple(time, time) }),
@@ -446,9 +454,20 @@ export const operations: Generators<Operation> = {
   set: authored(writes.set),
   delete: authored(writes.delete),
   assign: authored(
-    fc.record(
-      { type: fc.constant('assign'), assignment: fc.string(), change: text },
-      { requiredKeys: ['type', 'assignment'] },
+    fc.oneof(
+      fc.record({ type: fc.constant('assign'), assignment: fc.string() }),
+      fc.record(
+        {
+          type: fc.constant('assign'),
+          assignment: fc.string(),
+          change: text,
+          moves: fc.array(fc.record({ before: plannedLimit, after: plannedLimit }), {
+            minLength: 1,
+            maxLength: 2,
+          }),
+        },
+        { requiredKeys: ['type', 'assignment', 'change'] },
+      ),
     ),
   ),
   'if-unchanged': fc.record({

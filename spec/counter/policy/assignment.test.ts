@@ -17,7 +17,8 @@ const policies = parsePolicies(`policies:
 const [api, soft] = [policies.match('api') as DefinedPolicy, policies.match('soft') as DefinedPolicy];
 const until = '2027-02-01T12:00:00Z';
 const UNTIL = Date.parse(until);
-const boundsAt = (json: unknown, now: number) => boundsJson(api.resolve(assignmentOf(api, json), now).bounds);
+const boundsAt = (json: unknown, now: number) =>
+  boundsJson(api.resolve(assignmentOf(api, json), now).bounds, api.history);
 
 test('after until, then applies whole, with the same cycle', (t) => {
   const json = {
@@ -165,7 +166,11 @@ test('a field of a subscription that has nothing to apply to is ignored, and the
   ] as const) {
     const policy = parsePolicies(`policies: { a: { prefix: a, expire: never, ${plan} } }`).match('a');
     const resolved = policy?.resolve(JSON.stringify(subscription), 0).bounds;
-    t.deepEqual<unknown, unknown>(resolved && boundsJson(resolved), { ...bounds, expire: 'never' }, plan);
+    t.deepEqual<unknown, unknown>(
+      resolved && boundsJson(resolved, policy?.history),
+      { ...bounds, expire: 'never' },
+      plan,
+    );
     t.like(policy?.effectOf({ subscription, overrides: [] }, 0), { ignored }, plan);
   }
 });

@@ -14,8 +14,8 @@ const repeated = (length: number, line: (at: number) => string) =>
   Array.from({ length }, (_, at) => line(at));
 
 function boundsIn(yaml: string, name = 'a') {
-  const plan = parsePolicies(yaml).match(name)?.resolve('', 0);
-  return plan && boundsJson(plan.bounds);
+  const matched = parsePolicies(yaml).match(name);
+  return matched ? boundsJson(matched.resolve('', 0).bounds, matched.history) : undefined;
 }
 
 test('the example gives each name its default plan', (t) => {

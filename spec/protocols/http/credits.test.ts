@@ -221,7 +221,8 @@ test('a grant that an unlimited allowance keeps from being spent is logged as a 
   await send('PUT /counter/api:a/credits/limited', '5');
   await send('PUT /counter/api:a/plan', { plan: 'pro', limit: 'unlimited/month' });
   const { warning } = (await send('PUT /counter/api:a/credits/g', '5')).json;
-  t.deepEqual(warnings, [
+  t.like(warnings[0], { event: 'credits cannot be spent', counter: 'api:a', grant: undefined }, 'the move');
+  t.deepEqual(warnings.slice(1), [
     { event: 'credits cannot be spent', counter: 'api:a', grant: 'g', advice: warning },
   ]);
 });

@@ -284,7 +284,12 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     { after: [['POST', '/counter/apples?limit=9/day', '1']] },
     answering(UNAVAILABLE),
   ],
-  'GET /usage': [{ query: 'format=csv' }, { query: 'at=noon' }, answering(UNAVAILABLE)],
+  'GET /usage': [
+    { query: 'format=csv' },
+    { query: 'at=noon' },
+    { query: 'prefix=none&ended=2020-01-01..2020-02-01' },
+    answering(UNAVAILABLE),
+  ],
   'GET /counter/{name}/quota': [
     ...underPolicies('/counter/*/quota'),
     { query: '' },

@@ -12,7 +12,9 @@ import { DAY, withClosedDays } from '../../counter/old-customer.ts';
 import { ask, serve } from './harness.ts';
 
 const NOW = Date.UTC(2030, 0, 20, 12);
-const RECORD = recordOf('api:acme', withClosedDays(10, NOW), '');
+/** By `history: 1`. */
+const DAYS_KEPT = 62;
+const RECORD = recordOf('api:acme', withClosedDays(10, NOW, DAYS_KEPT), '');
 const KEY = entryKey({ counter: RECORD.name, id: HISTORY_ID });
 const READS = ['/counter/api:acme/usage', '/counter/api:acme/details', '/dashboard/customers/api:acme'];
 
@@ -22,12 +24,12 @@ async function start(t: ExecutionContext, expire = 'never') {
   const cluster = TestCluster.led(['a', 'b', 'c'], { clock });
   const { port, service } = await serve(t, { cluster, node: 'a' });
   service.policies = parsePolicies(
-    `policies: { api: { prefix: "api:", expire: ${expire}, history: 31, limit: 100/day } }`,
+    `policies: { api: { prefix: "api:", expire: ${expire}, history: 1, limit: 100/day } }`,
   );
   const send = (method: string, path: string, body = '') =>
     ask(port, method, path, { body, headers: { Accept: 'application/json' } });
   const importing = (record: object) => send('POST', '/import', JSON.stringify({ counters: [record] }));
-  const value = { ...withClosedDays(10, NOW), ttl: { from: NOW, ends: NOW + DAY } };
+  const value = { ...withClosedDays(10, NOW, DAYS_KEPT), ttl: { from: NOW, ends: NOW + DAY } };
   t.like(await importing(expire === 'never' ? RECORD : recordOf(RECORD.name, value, '')), { status: 200 });
   for (let write = 0; write < 2; write += 1) {
     cluster.tick(30);
@@ -67,8 +69,8 @@ test('a node without the entry shows no periods at all, but still admits writes 
     t.regex(text, /still catching up on the counter's usage history/);
   }
   t.regex((await importing(RECORD)).text, /unavailable/);
-  for (const path of ['/usage?prefix=api:', '/export'])
-    await t.throwsAsync(send('GET', path), undefined, path);
+  t.like(await send('GET', '/usage?prefix=api:'), { status: 503 });
+  await t.throwsAsync(send('GET', '/export'));
   t.regex((await send('GET', '/export?consistency=local')).text, /"incomplete":1/);
   t.like(await send('POST', '/counter/api:acme', '1'), { status: 200 });
   t.regex((await send('GET', '/dashboard/customers')).text, /api:acme/);

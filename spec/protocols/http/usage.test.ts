@@ -104,7 +104,7 @@ test('a report rejects a malformed range, and one that is less than a minute old
     'ended=2027-01-01..2027-02-01',
     'ended=2027-01-01',
     'ended=2027-01-02..2027-01-01',
-    'ended=..2027-01-01',
+    'ended=2026-12-01..',
     'at=2027-01-01&ended=2026-01-01..2027-01-01',
     'at=2027-02-30',
     'at=2027-01-01T00:00:00',
@@ -262,16 +262,25 @@ test('a report needs the read permission for its whole prefix', async (t) => {
 });
 
 test('a report that fails midway aborts the connection, and closes its snapshot', async (t) => {
+  let passes = 0;
   function* counters() {
+    passes += 1;
+    if (passes === 1) return;
     for (let at = 0; at < 2 * EXPORTED_PER_TURN; at += 1) yield [`${at}`, zero] as const;
     throw new Error('broken');
   }
   const { promise: closed, resolve: close } = Promise.withResolvers<void>();
   const { port } = await serve(t, {
-    intercept: responding(() => ({ type: 'report', era: 0, counters: counters(), unresponsive: [], close })),
+    intercept: responding(() => ({
+      type: 'report',
+      era: 0,
+      counters: { [Symbol.iterator]: counters },
+      unresponsive: [],
+      close,
+    })),
   });
   const { code, errors } = await quorate('usage', '--node', `127.0.0.1:${port}`);
-  t.regex(`${code} ${errors}`, /^1 .*is incomplete/);
+  t.regex(`${code} ${errors}`, /^1 .*is incomplete/s);
   await closed;
 });
 

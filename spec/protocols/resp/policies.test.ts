@@ -180,10 +180,10 @@ test.serial(
     t.like(await logged('authentication failed', 'redis'), { from: '127.0.0.1', token: 'ops' });
     const [history, ledger] = [
       { periods: 36, status: 'ended' },
-      { allowance: '0', waived: '0', lines: [] },
+      { allowance: '0', waived: '0', lines: [{ plan: 'a', included: '1', credited: '0', over: '0' }] },
     ];
-    const limits = Array.from({ length: 70 }, (_, at) => {
-      const [calendar, resetsAt] = [`month/${1 + (at % 28)}/UTC`, Date.now() - 3_600_000 * (70 - at)];
+    const limits = Array.from({ length: 1_600 }, (_, at) => {
+      const [calendar, resetsAt] = [`month/${1 + (at % 28)}/UTC`, Date.now() - 3_600_000 * (1_600 - at)];
       return { calendar, used: '1', startedAt: resetsAt - 1_000, resetsAt, history, ledger };
     });
     const counters = [{ name: 'own', value: '70', limits }];

@@ -167,7 +167,7 @@ test('without assign, new windows push out neither the usage nor the history of 
   const { limits } = (POLICIES.match(name) as Policy).resolve('', a.now).bounds;
   for (let years = 1; years <= 8; years += 1) add({ type: 'window', max: 1n, length: years * 3e10 });
   const month = stateOf(name).meters.find(({ type }) => type === 'calendar');
-  t.like(month, { used: 5n, history: { periods: 3, status: 'open' } });
+  t.like(month, { used: 5n, history: { periods: 4, status: 'open' } });
   // Its own callers may be the ones that set its limits.
   add(...limits.map((one) => (one.type === 'bucket' ? { ...one, count: 999n } : one)));
   t.is(stateOf(name).meters.find(({ type }) => type === 'bucket')?.count, 999n);

@@ -67,7 +67,7 @@ export const policyMutations: readonly Mutation[] = [
     replace: [
       [
         '[chosen EXCEPT !.ended',
-        '[chosen EXCEPT !.first = (IF now >= End THEN 0 ELSE chosen.first), !.ended',
+        '[chosen EXCEPT !.first = (IF now >= chosen.end THEN 0 ELSE chosen.first), !.ended',
       ],
     ],
     model: 'policies/periods',
@@ -75,7 +75,7 @@ export const policyMutations: readonly Mutation[] = [
   },
   {
     name: 'a clock that is behind reopens a period',
-    replace: [['chosen.ended \\/ now >= End', 'now >= End']],
+    replace: [['chosen.ended \\/ now >= chosen.end', 'now >= chosen.end']],
     model: 'policies/periods',
     caughtBy: 'StaysClosed',
   },
@@ -98,7 +98,10 @@ export const policyMutations: readonly Mutation[] = [
   },
   {
     name: 'a period is final as soon as it ends',
-    replace: [['End + Grace <= c', 'End <= c']],
+    replace: [
+      ['e + Grace <= c', 'e <= c'],
+      ['chosen.end + Grace <= job.at', 'chosen.end <= job.at'],
+    ],
     model: 'policies/periods',
     caughtBy: 'BillIsFinal',
   },
@@ -110,7 +113,7 @@ export const policyMutations: readonly Mutation[] = [
   },
   {
     name: 'the job reads its clock after finalizing',
-    replace: [['<= job.at', '<= time + Skew']],
+    replace: [['Expiry + Grace <= job.at', 'Expiry + Grace <= time + Skew']],
     model: 'policies/periods',
     caughtBy: 'BillIsFinal',
   },
@@ -119,5 +122,17 @@ export const policyMutations: readonly Mutation[] = [
     replace: [['"begun" /\\ open = {}', '"begun"']],
     model: 'policies/periods',
     caughtBy: 'BillIsFinal',
+  },
+  {
+    name: 'the end of a period moves into the past',
+    replace: [['~s.ended /\\ now < e', '~s.ended']],
+    model: 'policies/moves',
+    caughtBy: 'NeverSkipped',
+  },
+  {
+    name: 'a move renews the allowance',
+    replace: [['!.end = e]', '!.end = e, !.first = 0]']],
+    model: 'policies/moves',
+    caughtBy: 'AddsUp',
   },
 ];

@@ -7,6 +7,7 @@ import { MAX_CLOSED_PERIODS } from '../../../src/base/limits.ts';
 import { creditsLeft } from '../../../src/counter/accounts/credits.ts';
 import { longestPeriodOf } from '../../../src/counter/limits/calendar.ts';
 import type { Meter } from '../../../src/counter/limits/meters.ts';
+import { isGap } from '../../../src/counter/limits/retention.ts';
 import type { AnyOperation } from '../../../src/counter/operation.ts';
 import { unsealed } from '../../../src/counter/state/sealed.ts';
 import { type Command, type CounterState, lastAppliedBatch } from '../../../src/counter/state/state.ts';
@@ -67,7 +68,8 @@ export function checkTransition(
   );
   const mayLoseTotals = after.meters.length >= MAX_CLOSED_PERIODS || operations.some(deletes);
   for (const meter of before.meters)
-    if (meter.ledger?.lines.length || !mayLoseTotals) checkPeriod(meter, after, operations, now);
+    if (meter.ledger?.lines.length || !(mayLoseTotals || isGap(meter)))
+      checkPeriod(meter, after, operations, now);
 }
 
 function refunds(operation: AnyOperation): boolean {
@@ -89,8 +91,13 @@ function checkPeriod(
   const { id, from, ends, used, tag, history, ledger } = period;
   if (history === undefined || typeof id !== 'string') return;
   if (now >= ends + history.periods * longestPeriodOf(id)) return;
+  const moves = operations.flatMap((one) => (one.type === 'assign' && one.moves) || []);
+  const isMoved = (one: Meter) =>
+    history.status === 'open' &&
+    now < Math.min(ends, one.ends) &&
+    moves.some((move) => move.after.calendar === one.id);
   const kept = after.meters.filter(
-    (one) => one.history && one.id === id && one.from === from && one.ends === ends,
+    (one) => one.history && one.from === from && ((one.id === id && one.ends === ends) || isMoved(one)),
   );
   const describe = () => `${id} until ${ends} had ${used}`;
   demand(kept.length > 0, 'a period keeps its start and end until it is dropped', describe);

@@ -128,7 +128,9 @@ function matchOf(policies: Policies, name: string) {
   const [field, text] = ruleOf(policy);
   const plans = policy.plans
     .keys()
-    .map((plan) => [plan, boundsJson(planBounds(policy, policy.fieldsOf(plan) ?? {}))] as const);
+    .map(
+      (plan) => [plan, boundsJson(planBounds(policy, policy.fieldsOf(plan) ?? {}), policy.history)] as const,
+    );
   const shadow = mode === 'shadow' ? undefined : policies.matchShadow(name)?.name;
   return {
     name,

@@ -52,6 +52,8 @@ async function report(options: UsageOptions): Promise<void> {
     // Don't print a proxy's sign-in page.
     if (!/csv|ndjson/.test(headers['content-type'] ?? ''))
       throw new UnavailableError(`${node} did not return a report; is it a Quorate node?`);
+    const warning = headers['counter-warning'];
+    if (warning !== undefined) console.error(`Warning: ${warning}.`);
     return writeOutput(verified(body), output);
   });
 }

@@ -64,7 +64,7 @@ const MOVE_NOT_VERIFIED =
 
 const TOO_MANY_LINES =
   "The customer has had too many plans in this period, so this one's usage is on the line of an earlier plan.";
-const TOO_MANY_PERIODS = 'Lower `history`, or set the counter and change its zone or anchor less often.';
+const TOO_MANY_PERIODS = 'Lower `history`, or change the zone or anchor less often.';
 
 export interface ClusterNodeOptions {
   readonly settings: Settings;

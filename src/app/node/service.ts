@@ -373,7 +373,14 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   ): void {
     const era = core.closeTime(time);
     const open = () =>
-      this.#open((snapshot) => ({ type: 'report', era, counters: statesUnder(snapshot, prefix) }) as const);
+      this.#open(
+        (snapshot) =>
+          ({
+            type: 'report',
+            era,
+            counters: { [Symbol.iterator]: () => statesUnder(snapshot, prefix) },
+          }) as const,
+      );
     if (all) this.#awaitSnapshot(core, open, done, true);
     else
       core.finalize(false, (failure) =>

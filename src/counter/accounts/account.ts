@@ -7,8 +7,8 @@ import { MAX_LINES, REFUNDABLE_RUNS } from '../../base/limits.ts';
 import { type Change, changeOf } from '../entries/change.ts';
 import { held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
 import { unitIn } from '../limits/calendar.ts';
-import { type History, isClosed, type Limit, type Meter } from '../limits/meters.ts';
-import { keepsHistory, type Value, valueWith } from '../value.ts';
+import { isClosed, type Limit, type Meter } from '../limits/meters.ts';
+import { keepsHistory, type Value } from '../value.ts';
 import {
   type Account,
   accountOf,
@@ -194,16 +194,6 @@ export function withinRefundableRuns(before: Value, after: Value): Value {
   const first = runs.findIndex((run, at) => run !== before.account?.runs[at]);
   const from = Math.min(first, runs.length - REFUNDABLE_RUNS);
   return from <= 0 ? after : { ...after, account: { ...account, runs: runs.slice(from) } };
-}
-
-/** Extends the periods that have a shorter `history` than the plan. Returns `value` itself if there are none. */
-export function withLongerHistory(value: Value, { history: periods }: Billing): Value {
-  const isShorter = ({ history }: Meter) => history !== undefined && history.periods < periods;
-  if (!value.meters.some(isShorter)) return value;
-  const meters = value.meters.map((one) =>
-    isShorter(one) ? { ...one, history: { ...(one.history as History), periods } } : one,
-  );
-  return valueWith(value.total, value.exists, value.ttl, meters, value.holds, value.account);
 }
 
 /** The meters and holds after a set or a delete. It frees the limits, but changes no line, and so doesn't free the overage. */

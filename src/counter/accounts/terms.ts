@@ -1,6 +1,6 @@
 /** The parts of a plan, besides its limits, that the state machine needs. Only origins read the policy file, so operations carry it. */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
-import { MAX_HISTORY, MAX_PLAN_NAME_BYTES } from '../../base/limits.ts';
+import { MAX_KEPT_PERIODS, MAX_PLAN_NAME_BYTES } from '../../base/limits.ts';
 import { CALENDAR_UNITS, type CalendarUnit } from '../limits/calendar.ts';
 import { decodeSize, decodeUsage, encodeSize } from './ledger.ts';
 
@@ -10,7 +10,7 @@ export interface Billing {
   readonly plan: string;
   /** The plan's limit for this unit is its allowance. */
   readonly unit: CalendarUnit;
-  /** For how many periods a closed one is kept. */
+  /** For how many periods of that unit a closed one is kept. */
   readonly history: number;
   /** What a period may use after the allowance and the credits. It may be UNLIMITED. */
   readonly overage: bigint;
@@ -46,7 +46,7 @@ export function decodeTerms(from: ByteReader): Terms {
   const billing = unit && {
     plan: from.label('plan', MAX_PLAN_NAME_BYTES),
     unit,
-    history: 1 + from.choice(MAX_HISTORY, 'history'),
+    history: 1 + from.choice(MAX_KEPT_PERIODS, 'history'),
     overage: decodeSize(from),
     lowBalance: decodeUsage(from),
   };

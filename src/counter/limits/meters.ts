@@ -7,8 +7,8 @@ import { MalformedError } from '../../base/bytes.ts';
 import {
   FINAL_AFTER_MS,
   MAX_CALENDAR_BYTES,
-  MAX_HISTORY,
   MAX_HOLD_OVERRUN_MS,
+  MAX_KEPT_PERIODS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
 } from '../../base/limits.ts';
@@ -87,7 +87,7 @@ export interface Meter {
   readonly overflow: bigint;
   /** What holds refer to, since a later window has the same `id`. It is 0 until a hold uses the meter. */
   readonly tag: number;
-  /** Set if a calendar window is kept after it closes. `from` is then the start of its period, and neither end ever moves. */
+  /** Set if a calendar window is kept after it closes. `from` is then the start of its period, which never moves. */
   readonly history?: History;
   /** Set along with `history`. */
   readonly ledger?: Ledger;
@@ -477,21 +477,16 @@ function decodePeriod(
   const periods = before?.history?.periods ?? decodePeriods(reader);
   const from = before?.ends ?? reader.choice(MAX_TIME_MS, 'start of a period');
   const ends = from + 1 + reader.choice(MAX_TIME_MS - from, 'length of a period');
-  const history = HISTORIES[
-    (periods - 1) * PERIOD_STATUSES.length + ((form - PERIOD) % PERIOD_STATUSES.length)
-  ] as History;
+  const status = PERIOD_STATUSES[(form - PERIOD) % PERIOD_STATUSES.length] as History['status'];
+  // A long run of periods shares one object.
+  const history = before?.history?.status === status ? before.history : { periods, status };
   const used = reader.integer('usage of a period');
   const ledger = decodeLedger(reader, used, labels);
   return { type: 'calendar', id, from, ends, used, count: 0n, overflow: 0n, tag, history, ledger };
 }
 
-/** Decoded periods share these, because every vote has all of them. */
-const HISTORIES = Array.from({ length: MAX_HISTORY }, (_, at) =>
-  PERIOD_STATUSES.map((status): History => ({ periods: at + 1, status })),
-).flat();
-
 function decodePeriods(from: ByteReader): number {
-  return 1 + from.choice(MAX_HISTORY, 'history');
+  return 1 + from.choice(MAX_KEPT_PERIODS, 'history');
 }
 
 export function decodeMeter(reader: ByteReader, previous: Meter | undefined, labels: string[]): Meter {

@@ -2,12 +2,13 @@ import { MAX_ASSIGNMENT_BYTES } from '../../base/limits.ts';
 import type { Authored, Change } from '../entries/change.ts';
 import type { Key } from '../entries/entry.ts';
 import type { Kind } from '../kind.ts';
+import { decodeMoves, encodeMoves, type PeriodMove, withMoves } from '../limits/moves.ts';
 import type { Assignment, Plan } from '../limits/policy.ts';
 import { succeeded } from '../result.ts';
 import type { Value } from '../value.ts';
 import { type Add, plainAdd } from './add.ts';
 
-/** Replaces the counter's assignment, and leaves its value alone. */
+/** Replaces the counter's assignment, and leaves its usage alone. */
 export interface Assign extends Authored {
   readonly type: 'assign';
   /** While there is a `decide`, this is only the request, which is what a key's digest must cover. */
@@ -19,6 +20,8 @@ export interface Assign extends Authored {
   readonly decide?: Decide | undefined;
   /** For the activity. Omitted if it changes nothing but the revision. */
   readonly change?: Change | undefined;
+  /** Only with a `change`, and omitted if it leaves the anchor alone. */
+  readonly moves?: readonly PeriodMove[] | undefined;
 }
 
 export type Decide = (context: ChangeContext) => ChangeVerdict;
@@ -31,7 +34,7 @@ export interface ChangeContext {
 }
 
 export type ChangeVerdict =
-  | ({ readonly type: 'changed' } & Pick<Assign, 'assignment' | 'change'>)
+  | ({ readonly type: 'changed' } & Pick<Assign, 'assignment' | 'change' | 'moves'>)
   /** The stored revision is higher. */
   | { readonly type: 'superseded' }
   | { readonly type: 'invalid'; readonly reason: string; readonly code?: 'too-many-overrides' }
@@ -65,6 +68,7 @@ export function decided(
       ...operation,
       assignment: verdict.assignment,
       change: verdict.change,
+      ...(verdict.moves && { moves: verdict.moves }),
       decide: undefined,
       verdict,
     };
@@ -91,16 +95,20 @@ export const assign: Kind<Assign> = {
   optimistic: null,
   assigns: { after: ({ assignment }) => assignment },
   activity: { changeOf: ({ change }) => change ?? null },
-  apply: (value) => succeeded(value, value),
+  apply: (value, { moves = [] }, now) => succeeded(value, withMoves(value, moves, now)),
   // The time decides which overrides have ended.
   setsExpiry: ({ decide }) => decide !== undefined,
-  encode(to, { assignment, change = '' }) {
+  encode(to, { assignment, change = '', moves = [] }) {
     to.text(assignment);
     to.text(change);
+    // A key's digest covers the request, which has no `change`, and whose encoding must stay as it is.
+    if (change !== '') encodeMoves(to, moves);
   },
   decode(from) {
     const assignment = from.text('assignment', MAX_ASSIGNMENT_BYTES);
     const change = from.text('change', MAX_ASSIGNMENT_BYTES);
-    return change === '' ? { type: 'assign', assignment } : { type: 'assign', assignment, change };
+    if (change === '') return { type: 'assign', assignment };
+    const moves = decodeMoves(from);
+    return { type: 'assign', assignment, change, ...(moves.length > 0 && { moves }) };
   },
 };

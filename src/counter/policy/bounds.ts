@@ -134,11 +134,13 @@ function bucketOf({ rate, burst, window = Infinity }: Fields): Limit[] {
   return [{ type: 'bucket', max: burst ?? count, length, count }];
 }
 
-/** The fields that are in effect in a plan's bounds, and its policy's `expire`. */
-export function boundsJson(bounds: Bounds): Record<string, unknown> {
+/** The fields that are in effect in a plan's bounds, and its policy's `expire` and `history`. */
+export function boundsJson(bounds: Bounds, history: number | undefined): Record<string, unknown> {
   const { expiry } = bounds;
+  const fields: Fields = fieldsFrom(PLAN_FIELDS, ({ plan }) => valuesOf(plan(bounds)));
   return {
-    ...fieldsJson(fieldsFrom(PLAN_FIELDS, ({ plan }) => valuesOf(plan(bounds)))),
+    // Limits count their history in periods, and not in months as the file does.
+    ...fieldsJson({ ...fields, history: fields.history && history }),
     ...(expiry && { expire: expiry.type === 'idle' ? spanOf(expiry.time) : 'never' }),
   };
 }

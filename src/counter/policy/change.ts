@@ -7,6 +7,8 @@ import { MAX_ASSIGNMENT_BYTES, MAX_OVERRIDES } from '../../base/limits.ts';
 import { isAllowance } from '../accounts/account.ts';
 import { changeOf } from '../entries/change.ts';
 import { meterFor } from '../limits/meters.ts';
+import { movesBetween, withMoves } from '../limits/moves.ts';
+import type { Plan } from '../limits/policy.ts';
 import type { Assign, ChangeContext, ChangeVerdict } from '../ops/assign.ts';
 import {
   type Assigned,
@@ -79,13 +81,14 @@ function operationOf(
   decide: (stored: Assigned, untilOf: UntilOf, now: number) => ChangeVerdict,
 ): Assign {
   const decideNow = ({ assignment, value, now }: ChangeContext): ChangeVerdict => {
+    const movesTo = (plan: Plan) => movesBetween(policy.resolve(assignment, now).bounds, plan.bounds);
     let failure = null as ChangeVerdict | null;
     const untilOf: UntilOf = (until, subscription) => {
       if (until !== PERIOD_END) return until;
       const plan = policy.resolve(encodeAssignment({ subscription, overrides: [] }), now);
       const limit = plan.bounds.limits.find((one) => isAllowance(one, plan.bounds.terms?.billing));
-      // After a change of zone, the open period doesn't end when its calendar says.
-      const period = limit && meterFor(value.meters, limit, now);
+      // After a change of zone or anchor, the open period doesn't end when its calendar says.
+      const period = limit && meterFor(withMoves(value, movesTo(plan), now).meters, limit, now);
       if (period) return timeJson(period.ends);
       failure =
         plan.name === null
@@ -95,7 +98,10 @@ function operationOf(
     };
     const stored = decodeAssignment(assignment) ?? NOT_ASSIGNED;
     const verdict = decide({ ...stored, overrides: overridesAt(stored, now) }, untilOf, now);
-    return failure ?? verdict;
+    if (failure !== null || verdict.type !== 'changed' || verdict.change === undefined)
+      return failure ?? verdict;
+    const moves = movesTo(policy.resolve(verdict.assignment, now));
+    return moves.length === 0 ? verdict : { ...verdict, moves };
   };
   return { type: 'assign', assignment: JSON.stringify(request), decide: decideNow };
 }

@@ -297,7 +297,7 @@ export const FIELDS = {
     parse(text): number {
       if (/^[1-9][0-9]?$/.test(text) && Number(text) <= MAX_HISTORY) return Number(text);
       throw new InvalidBounds(
-        `history must be a number of periods from 1 to ${MAX_HISTORY}; got ${quote(text)}`,
+        `history must be a number of months from 1 to ${MAX_HISTORY}; got ${quote(text)}`,
       );
     },
     type: 'integer',

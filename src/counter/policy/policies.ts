@@ -4,6 +4,7 @@ import { UNLIMITED } from '../../base/limits.ts';
 import type { Terms } from '../accounts/terms.ts';
 import { type Bounds, boundsAt, UNBOUNDED, withTerms } from '../limits/bounds.ts';
 import type { Assignment, Plan, Policy } from '../limits/policy.ts';
+import { billedPeriodsKept, withRetention } from '../limits/retention.ts';
 import type { Expiry } from '../value.ts';
 import {
   type Assigned,
@@ -320,7 +321,7 @@ export class DefinedPolicy implements Policy, Definition {
     try {
       const own = fieldsUnder(planned, this.mode, parseFields(members, SUBSCRIPTION_FIELDS));
       const { fields, ignored } = overridden(own.fields, overrides, this.billingUnit);
-      const bounds = withTerms(planBounds(this, fields), this.#termsOf(name, fields));
+      const bounds = withRetention(withTerms(planBounds(this, fields), this.#termsOf(name, fields)));
       return { name, bounds, ignored: own.ignored, ignoredSizes: ignored };
     } catch (error) {
       if (error instanceof InvalidBounds) return unknown(error.message);
@@ -348,7 +349,10 @@ export class DefinedPolicy implements Policy, Definition {
     return {
       isBlocked: blocked,
       hasMax: (max ?? UNLIMITED) !== UNLIMITED,
-      billing: unit === null || history === undefined ? null : { plan, unit, history, overage, lowBalance },
+      billing:
+        unit === null || history === undefined
+          ? null
+          : { plan, unit, history: billedPeriodsKept(history, unit), overage, lowBalance },
     };
   }
 }

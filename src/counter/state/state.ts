@@ -17,7 +17,7 @@ import {
   type Origins,
   type SumBatch,
 } from '../../consensus/register/state.ts';
-import { lacksLine } from '../accounts/account.ts';
+import { hasLines, lacksLine } from '../accounts/account.ts';
 import { keptUntil, NO_EXPIRY } from '../accounts/credits.ts';
 import type { Authored } from '../entries/change.ts';
 import {
@@ -31,6 +31,7 @@ import {
 } from '../entries/keys.ts';
 import { CLOCK_SET_BACK_MS, droppedAt, forgottenAt } from '../limits/meters.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
+import { withGaps } from '../limits/retention.ts';
 import { withinMaxPeriods } from '../limits/usage.ts';
 import {
   applyOperation,
@@ -199,13 +200,16 @@ function applyToAllPeriods(state: CounterState, command: Command, context: Apply
 export function applyUnsealed(state: CounterState, command: Command, context: ApplyContext): CounterState {
   let next =
     command.type === 'sum' ? applySum(state, command, context) : applyOperations(state, command, context);
+  const meters = state.meters.length === 0 ? next.meters : withGaps(state.meters, next.meters, context.now);
+  if (meters !== next.meters)
+    next = stateOf({ ...next, meters }, next.origins, next.entries, next.batches, next.assignment, next.era);
   if (next.meters.length > MAX_CLOSED_PERIODS) next = withoutExcessPeriods(next, context);
   return isTooLarge(next.total) || isTooLarge(state.total) ? withoutLongTotals(next) : next;
 }
 
 /** What an operator should hear of. */
 export type CounterWarning =
-  /** A proposal drops closed periods, because the counter has too many. */
+  /** A proposal drops periods with lines, because the counter has too many. */
   | { readonly type: 'dropped periods'; readonly periods: number }
   /** A proposal adds a plan's usage to another plan's line, because the period has too many. */
   | { readonly type: 'shared line'; readonly plan: string };
@@ -217,7 +221,8 @@ function report({ counter, stored }: ApplyContext, event: CounterWarning): void 
 function withoutExcessPeriods(state: CounterState, context: ApplyContext): CounterState {
   const value = withinMaxPeriods(state);
   if (value === state) return state;
-  const dropped = state.meters.length - value.meters.length;
+  // Totals make way for newer ones every day.
+  const dropped = state.meters.filter(hasLines).length - value.meters.filter(hasLines).length;
   if (dropped > 0) report(context, { type: 'dropped periods', periods: dropped });
   return stateOf(value, state.origins, state.entries, state.batches, state.assignment, state.era);
 }

@@ -254,7 +254,7 @@ export interface Export extends Backup, OpenSnapshot {
 export interface OpenReport extends OpenSnapshot {
   readonly type: 'report';
   readonly era: number;
-  /** In byte order of their names, including those that are deleted or have expired. */
+  /** In byte order of their names, including those that are deleted or have expired. It can be read more than once. */
   readonly counters: Iterable<readonly [name: string, state: CounterState]>;
 }
 

@@ -10,7 +10,7 @@ import {
   MAX_DIGITS,
   MAX_ENTRY_BYTES,
   MAX_EXPIRING_GROUPS,
-  MAX_HISTORY,
+  MAX_KEPT_PERIODS,
   MAX_KEY_BYTES,
   MAX_LIMITS,
   MAX_LINES,
@@ -92,7 +92,7 @@ const Calendar = z
     new RegExp(`^(${CALENDAR_UNITS.join('|')})/([0-9]{1,2}/[A-Za-z0-9_+/-]+|@[0-9]{1,15}/UTC)$`),
     'expected a calendar like month/1/Europe/Berlin',
   );
-const Periods = z.int().min(1).max(MAX_HISTORY);
+const Periods = z.int().min(1).max(MAX_KEPT_PERIODS);
 const Percent = z.int().min(1);
 const textOfAtMost = (bytes: number, what: string) =>
   z

@@ -346,6 +346,7 @@ class Operations:
             unit: Only periods of this calendar unit, such as "month".
             at: The periods that contain this time. The default is now.
             ended: Instead of `at`, the periods that ended after the first time, and by the second. Bill with this.
+                If the first is "", the report goes back as far as the policy's history.
         """
         periods = {"unit": unit, "at": at and time_text(at), "ended": ended and "..".join(map(time_text, ended))}
         path = path_of("usage", prefix=prefix, format="ndjson", trailer="", **periods)

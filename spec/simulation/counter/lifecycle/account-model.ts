@@ -37,10 +37,10 @@ export interface Line {
 
 export interface Period {
   readonly unit: Plan['unit'];
-  readonly anchor: number;
-  readonly zone: number;
+  anchor: number;
+  zone: number;
   readonly start: number;
-  readonly end: number;
+  end: number;
   readonly firstWrite: number;
   wasHeld: boolean;
   history: number;
@@ -206,6 +206,16 @@ export class AccountModel {
     this.#charged = new Set();
   }
 
+  /** Gives weeks a future time as their anchor. The open one then ends there, or at the first new boundary from its own end on. */
+  moveTo(anchor: number): Period | undefined {
+    const old = this.period;
+    this.plan = { ...this.plan, anchor };
+    if (!this.periods.includes(old) || this.periods.includes(this.period)) return undefined;
+    let end = anchor;
+    while (end - LENGTHS.week >= old.end) end -= LENGTHS.week;
+    return Object.assign(old, { anchor: anchor % LENGTHS.week, zone: 0, end });
+  }
+
   add(amount: number, isForced: boolean): Verdict {
     const period = this.#admit(amount, isForced);
     if (typeof period === 'string') return period;
@@ -306,7 +316,7 @@ export class AccountModel {
   /** What any operation with a plan does first, even if it is then rejected. */
   #extend(): void {
     for (const period of this.periods)
-      if (period.history > 0) period.history = Math.max(period.history, this.plan.history);
+      if (period.history > 0) period.history = Math.max(period.history, historyOf(this.plan, period.unit));
   }
 
   erase(grants = new Map<string, Grant>()): void {
@@ -388,7 +398,7 @@ export class AccountModel {
 
   #open(period: Period): Period {
     if (!this.periods.includes(period)) this.#books.periods.push(period);
-    period.history = this.plan.history || period.history;
+    period.history = historyOf(this.plan, period.unit) || period.history;
     return period;
   }
 
@@ -467,6 +477,11 @@ export function unusedIn({ amount, revoked, used }: Grant): number {
 
 function positive(amount: number): number {
   return Math.max(0, amount);
+}
+
+/** A period of either unit is kept for as long as a billing period. */
+export function historyOf(plan: Plan, unit: Plan['unit']): number {
+  return Math.ceil((plan.history * LENGTHS[plan.unit]) / LENGTHS[unit]);
 }
 
 export function cycleOfCap({ unit, zone }: Plan): Cycle {

@@ -75,6 +75,11 @@ const HEADERS = {
     TEXT,
     '10.0.0.2, 10.0.0.3',
   ),
+  'Counter-Warning': header(
+    'Why a usage report has nothing to bill, in words for a person.',
+    TEXT,
+    'no counter with this prefix has usage in any month that ended after …',
+  ),
   'Counter-Applied': header('With `saturate`, the amount that was actually added.', INTEGER, '5'),
   'Counter-Over-Limit': header(
     'An amount exceeded a limit, but a `soft` or `shadow` policy added or held it anyway.',

@@ -41,16 +41,22 @@ const usage = {
 const report = {
   operationId: 'usageReport',
   description:
-    'Reads one linearizable snapshot. A report that fails midway aborts the connection, which a proxy can hide, so ask for `trailer`.',
+    'Reads one linearizable snapshot. A report that fails midway aborts the connection, which a proxy can hide, so ask for `trailer`. ' +
+    'One that would reach back before what is kept gets 400 `history-dropped`.',
   responses: {
     200: {
       description: 'One row per period and plan, ordered by name and then by end.',
-      headers: headersOf(['Counter-Consistency', 'Counter-Unreachable?']),
+      headers: headersOf(['Counter-Consistency', 'Counter-Unreachable?', 'Counter-Warning?']),
       content: {
         'application/x-ndjson': { schema: TEXT, example: `${JSON.stringify(ROW)}\n` },
         'text/csv': { schema: TEXT, example: `${Object.keys(ROW)}\n${Object.values(ROW)}\n` },
       },
     },
+    404: errorResponse(
+      'no-policy',
+      'With `ended`: nothing under the prefix keeps history.',
+      'no policy with history applies to names that start with "apu:"',
+    ),
     503: errorResponse(
       'unavailable',
       'Too few nodes responded, or too many reports are running.',

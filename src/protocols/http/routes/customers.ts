@@ -4,6 +4,7 @@ import { COUNTERS_PER_LIST, MAX_NAME_BYTES } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
 import { compareNames } from '../../../consensus/register/name-order.ts';
 import { creditsLeft, EMPTY_ACCOUNT, NO_EXPIRY } from '../../../counter/accounts/credits.ts';
+import { withMoves } from '../../../counter/limits/moves.ts';
 import { applyOperation } from '../../../counter/operation.ts';
 import type { Assign, Decide } from '../../../counter/ops/assign.ts';
 import type { SetValue } from '../../../counter/ops/set.ts';
@@ -145,7 +146,7 @@ function rejectionJson({ service }: App, name: string, { time, amount, plan, lim
     limits,
     /** Null if the customer had none, and for a commit. */
     plan: plan?.name ?? null,
-    bounds: plan && boundsJson(plan.bounds),
+    bounds: plan && boundsJson(plan.bounds, assignablePolicy(service, name)?.history),
   };
 }
 
@@ -442,7 +443,12 @@ function stateAfter(call: Call, { state, time }: Read): CounterState {
   if (args.has(RESET)) return { ...state, ...applyOperation(valueIn(state), SET_TO_ZERO, time).value };
   const decide = changeIn(call, policy).decide as Decide;
   const verdict = decide({ assignment: state.assignment, value: valueAt(state, time), now: time });
-  if (verdict.type === 'changed') return { ...state, assignment: verdict.assignment };
+  if (verdict.type === 'changed')
+    return {
+      ...state,
+      ...withMoves(valueAt(state, time), verdict.moves ?? [], time),
+      assignment: verdict.assignment,
+    };
   throw invalid(
     verdict.type === 'invalid' ? verdict.reason : "this needs a plan that is in this node's policy file",
   );

@@ -116,7 +116,7 @@ export function planJson(name: string, policy: DefinedPolicy, assignment: Assign
       ...one,
       ignored: effect.ignoredSizes[at] ?? [],
     })),
-    bounds: boundsJson(effect.bounds),
+    bounds: boundsJson(effect.bounds, policy.history),
     bill: policy.billingUnit,
   };
 }

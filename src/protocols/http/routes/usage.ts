@@ -3,50 +3,22 @@
 import { createHash } from 'node:crypto';
 import type { Context } from 'koa';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, FINAL_AFTER_MS, REPORT_SLOTS } from '../../../base/limits.ts';
-import { quote } from '../../../base/observe/quote.ts';
 import { NOTHING_CLOSED } from '../../../consensus/register/closed-time.ts';
-import { CALENDAR_UNITS } from '../../../counter/limits/calendar.ts';
 import { type UsagePeriod, usageOf } from '../../../counter/limits/usage.ts';
 import type { OpenReport, Read, Request, Result } from '../../../service/api/execute.ts';
 import { accountRead } from '../../../service/api/policies.ts';
 import { NO_TIME, unavailable } from '../../../service/api/reasons.ts';
 import { jsonLine } from '../../../service/backup/records.ts';
-import { invalid } from '../errors.ts';
+import { HttpProblem } from '../errors.ts';
 import { usageDocs } from '../openapi/usage.ts';
-import { type Arguments, choice, flag, type Parameter } from '../query.ts';
+import { choice, flag } from '../query.ts';
 import { type HttpResponse, jsonResponse, MAX_ACCEPT } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
 import { COLUMNS, periodJson } from '../usage-columns.ts';
 import { checkSelection, PREFIX } from './lists.ts';
-import { parseTime } from './parameters.ts';
 import { inSlot, snapshotTurns, streamSnapshot } from './snapshots.ts';
+import { AT, ENDED, Selection, UNIT } from './usage-range.ts';
 import { failureResponse, unavailableResponse } from './values.ts';
-
-const UNIT = { ...choice('unit', CALENDAR_UNITS, 'Includes only periods of this unit.'), example: 'month' };
-
-const AT: Parameter<number> = {
-  name: 'at',
-  parse: parseTime,
-  description:
-    'Selects the periods that contain this RFC 3339 time. A date means midnight UTC. The default is now.',
-  schema: { type: 'string' },
-  example: '2026-12-15T00:00:00Z',
-};
-
-const ENDED: Parameter<{ readonly from: number; readonly to: number }> = {
-  name: 'ended',
-  parse(text, name) {
-    const times = text.split('..');
-    if (times.length !== 2)
-      throw invalid(`ended must be FROM..TO, like 2026-12-01..2027-01-01; got ${quote(text)}`);
-    const [from, to] = times.map((time) => parseTime(time, name)) as [number, number];
-    if (from > to) throw invalid(`ended must not start after it ends; got ${quote(text)}`);
-    return { from, to };
-  },
-  description:
-    'Instead of `at`: `FROM..TO` selects the periods with FROM < end <= TO. TO must be at least a minute ago, and every node must respond.',
-  schema: { type: 'string' },
-};
 
 const FORMAT = choice(
   'format',
@@ -178,17 +150,26 @@ function preferredFormat(ctx: Context): keyof typeof FORMATS {
   return ctx.accepts(FORMATS.ndjson.type, FORMATS.csv.type) === FORMATS.csv.type ? 'csv' : 'ndjson';
 }
 
-/** Which periods the request asks for. Throws an `HttpProblem` if more of them could still appear. */
-function selectionOf(args: Arguments, now: number): (period: UsagePeriod) => boolean {
-  const [unit, at, ended] = [args.get(UNIT) ?? '', args.get(AT) ?? now, args.get(ENDED)];
-  if (ended === null)
-    return ({ calendar, start, end }) => start <= at && at < end && calendar.startsWith(unit);
-  if (args.has(AT)) throw invalid('at and ended cannot be combined');
-  if (ended.to > now - FINAL_AFTER_MS)
-    throw invalid(
-      `ended must end at least a minute ago, and the cluster's time is ${new Date(now).toISOString()}`,
-    );
-  return ({ calendar, end }) => ended.from < end && end <= ended.to && calendar.startsWith(unit);
+/** Reads the snapshot once before the response starts, because a report that lacks rows must not have the status 200. */
+async function verdictOn({ app }: Call, ctx: Context, selection: Selection, report: OpenReport) {
+  try {
+    let work = 0;
+    for (const [, state] of report.counters) {
+      work += 1 + selection.inspect(state);
+      if (selection.isDecided) break;
+      if (work < EXPORTED_PER_TURN) continue;
+      work = 0;
+      await snapshotTurns(app).next();
+      if (ctx.res.destroyed) return null;
+    }
+    return selection.verdict();
+  } catch (error) {
+    report.close();
+    if (error instanceof HttpProblem) throw error;
+    // Another node may be able to read what this one can't.
+    ctx.app.emit('error', error);
+    throw new HttpProblem('unavailable', 'this node could not read its usage history');
+  }
 }
 
 async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | null> {
@@ -200,15 +181,16 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
   // The snapshot is final only up to a time from before it began.
   const { now } = app.service;
   if (!app.service.clockStatus().isSynchronized) return unavailableResponse(unavailable(NO_TIME), {});
-  const isSelected = selectionOf(args, now);
+  const selection = new Selection(args, prefix, app.service.policies, now);
   const time = now - FINAL_AFTER_MS;
   const report = await run(call, { type: 'report', time, prefix, all: args.has(ENDED) });
   if (report.type === 'unavailable') return unavailableResponse(report, {});
+  const warning = await verdictOn(call, ctx, selection, report);
   async function* pieces({ counters, era }: OpenReport) {
     const hash = args.has(TRAILER) ? createHash('sha256') : null;
     let [piece, work, rows] = [format.header, 0, 0];
     for (const [name, state] of counters) {
-      const periods = usageOf(state, now, { era, time }).filter(isSelected);
+      const periods = usageOf(state, now, { era, time }).filter(selection.includes);
       for (const period of periods) piece += format.line(periodJson(period, { name }));
       rows += periods.length;
       work += Math.max(1, periods.length);
@@ -226,6 +208,7 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
   await streamSnapshot(ctx, report, pieces(report), {
     'Content-Type': format.type,
     'Counter-Consistency': 'linearizable',
+    ...(warning !== null && { 'Counter-Warning': warning }),
   });
   return null;
 }
