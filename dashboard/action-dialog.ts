@@ -7,12 +7,15 @@ import { type Child, h, render } from './dom.ts';
 import { digits, escapeName } from './format.ts';
 import { listFields, remainingText, sizeOf } from './plan.ts';
 import { customerPath, load, send } from './request.ts';
+import type { Trouble } from './trouble.ts';
 
 export class ActionDialog {
   readonly #element = document.createElement('dialog');
   readonly #action: Action;
   readonly #report: CustomerReport;
   readonly #finish: (message: string) => void;
+  #trouble: Trouble | null;
+  #isPreviewing = false;
   /** What Confirm sends. Null until its effect is shown. */
   #change: Change | null = null;
   #effect: Child = null;
@@ -25,7 +28,13 @@ export class ActionDialog {
   #requestId = 0;
 
   /** `finish` gets what the page should say about the outcome, or the empty string. */
-  constructor(action: Action, report: CustomerReport, finish: (message: string) => void) {
+  constructor(
+    action: Action,
+    report: CustomerReport,
+    trouble: Trouble | null,
+    finish: (message: string) => void,
+  ) {
+    this.#trouble = trouble;
     [this.#action, this.#report, this.#finish] = [action, report, finish];
     const element = this.#element;
     const closed = new AbortController();
@@ -51,28 +60,51 @@ export class ActionDialog {
     return new FormData(this.#element.querySelector('form') ?? undefined);
   }
 
-  async #preview(): Promise<void> {
-    const { customer } = this.#report;
-    this.#requestId += 1;
-    const requestId = this.#requestId;
+  setTrouble(trouble: Trouble | null): void {
+    this.#trouble = trouble;
+    void this.#loadEffect();
+  }
+
+  /** Call this regularly. */
+  refresh(): void {
+    if (this.#action.isLive && !this.#isPreviewing) void this.#loadEffect();
+  }
+
+  #preview(): Promise<void> {
     [this.#change, this.#error] = [null, null];
     // The fields depend on each other.
     this.#show();
-    const change = this.#action.change(this.#form, customer);
-    if (typeof change === 'string') this.#effect = h('p', { class: 'hint' }, change);
-    else {
-      const path = `${customerPath(customer.name)}/preview`;
-      const { body, failure } = await load<Preview>(`${path}?${new URLSearchParams(change.preview)}`);
-      if (requestId !== this.#requestId) return;
-      const isOutdated = body !== null && assignmentIn(body.before) !== assignmentIn(customer);
-      const problem = isOutdated ? 'the plan was changed in the meantime, so start again' : failure;
-      this.#effect =
-        body === null || isOutdated
-          ? h('p', { class: 'bad' }, `Not possible: ${problem}.`)
-          : [effectOf(body, customer), body.warning === null ? null : h('p', { class: 'bad' }, body.warning)];
-      this.#change = problem === null ? change : null;
-    }
+    return this.#loadEffect();
+  }
+
+  async #loadEffect(): Promise<void> {
+    this.#requestId += 1;
+    const requestId = this.#requestId;
+    this.#isPreviewing = true;
+    const [change, effect] = await this.#evaluate();
+    if (requestId !== this.#requestId) return;
+    this.#isPreviewing = false;
+    if (this.#isSending || this.#isUnsettled) return;
+    [this.#change, this.#effect] = [change, effect];
     this.#show();
+  }
+
+  /** The change that the form asks for, or null if it can't be made, and what to show. */
+  async #evaluate(): Promise<readonly [Change | null, Child]> {
+    const { customer } = this.#report;
+    const impossible = (text: string) => [null, h('p', { class: 'bad' }, `Not possible: ${text}.`)] as const;
+    if (this.#trouble?.isStale) return impossible("this node's copy may be stale, so the effect is unknown");
+    const change = await this.#action.change(this.#form, customer);
+    if (typeof change === 'string') return [null, h('p', { class: 'hint' }, change)];
+    const path = `${customerPath(customer.name)}/preview`;
+    const { body, failure } = await load<Preview>(`${path}?${new URLSearchParams(change.preview)}`);
+    if (body === null) return impossible(failure);
+    if (assignmentIn(body.before) !== assignmentIn(customer))
+      return impossible('the plan was changed in the meantime, so start again');
+    const obstacle = change.obstacle?.(body.after) ?? null;
+    if (obstacle !== null) return impossible(obstacle);
+    const warning = body.warning === null ? null : h('p', { class: 'bad' }, body.warning);
+    return [change, [effectOf(body, customer, this.#trouble), warning]];
   }
 
   async #confirm(event: SubmitEvent): Promise<void> {
@@ -89,9 +121,9 @@ export class ActionDialog {
     const path = change.path(this.#report.customer.name, this.#id);
     const note = `${this.#form.get('note') ?? ''}`.trim();
     const query = note === '' ? '' : `${path.includes('?') ? '&' : '?'}${new URLSearchParams({ note })}`;
-    const { outcome, reason } = await send(method, path + query, this.#id, body);
+    const { outcome, reason, body: response = {} } = await send(method, path + query, this.#id, body);
     this.#isSending = false;
-    if (outcome === 'applied') return this.#element.close(this.#action.done);
+    if (outcome === 'applied') return this.#element.close(change.outcome?.(response) ?? this.#action.done);
     if (outcome !== 'not applied') this.#isUnsettled = outcome === 'unknown';
     // A key keeps its rejection.
     if (!this.#isUnsettled) this.#id = newId();
@@ -103,7 +135,9 @@ export class ActionDialog {
 
   #show(): void {
     const [action, report] = [this.#action, this.#report];
-    const fields = action.fields?.(report, statusOf(report.customer), this.#form) ?? null;
+    const fields = action.fields?.(report, statusOf(report.customer, null), this.#form) ?? null;
+    const note =
+      typeof action.note === 'string' ? action.note : action.note[report.customer.plan?.mode ?? 'enforce'];
     // A disabled button would lose the focus.
     const confirm = {
       type: 'submit',
@@ -135,7 +169,7 @@ export class ActionDialog {
           ),
         ),
         h('div', { role: 'group', 'aria-label': 'Effect', 'aria-live': 'polite' }, this.#effect),
-        h('p', { class: 'hint' }, action.note),
+        h('p', { class: 'hint' }, note),
         h('p', { class: 'bad', role: 'alert' }, this.#error),
         h(
           'div',
@@ -156,8 +190,8 @@ function newId(): string {
 }
 
 /** The rows that differ, after the state. */
-function effectOf({ before, after }: Preview, { rejection }: Customer): Child {
-  const [old, next] = [summaryOf(before, rejection), summaryOf(after, rejection)];
+function effectOf({ before, after }: Preview, { rejection }: Customer, trouble: Trouble | null): Child {
+  const [old, next] = [summaryOf(before, rejection, trouble), summaryOf(after, rejection, trouble)];
   const labels = [...new Set([...old.keys(), ...next.keys()])];
   const row = (label: string) =>
     h(
@@ -187,7 +221,11 @@ function effectOf({ before, after }: Preview, { rejection }: Customer): Child {
   );
 }
 
-function summaryOf(customer: Customer, rejection: Customer['rejection']): Map<string, string | null> {
+function summaryOf(
+  customer: Customer,
+  rejection: Customer['rejection'],
+  trouble: Trouble | null,
+): Map<string, string | null> {
   const { plan, credits, held, isKnown } = customer;
   const limits = limitsOf(customer).flatMap(({ policy, max, remaining }): [string, string][] =>
     policy === 'rate'
@@ -198,7 +236,7 @@ function summaryOf(customer: Customer, rejection: Customer['rejection']): Map<st
         ],
   );
   return new Map([
-    ['State', statusOf({ ...customer, rejection, isKnown: isKnown || rejection !== null }).label],
+    ['State', statusOf({ ...customer, rejection, isKnown: isKnown || rejection !== null }, trouble).label],
     ['Plan', plan?.plan ?? null],
     ...limits,
     ['Credits', digits(credits ?? '0')],

@@ -5,7 +5,7 @@ import { limitsOf, periodOf, type Status, scheduledChange, subscriptionOf, terms
 import { type Child, h } from './dom.ts';
 import { digits, escapeName } from './format.ts';
 import { listFields, type Override, type PlanBounds, sizeOf } from './plan.ts';
-import { customerPath } from './request.ts';
+import { customerPath, load } from './request.ts';
 
 export interface Change {
   /** The query of `GET /dashboard/customers/NAME/preview`. */
@@ -14,21 +14,35 @@ export interface Change {
   /** `id` is the same for all attempts. */
   path(name: string, id: string): string;
   readonly body?: object;
+  /** Why it would not do what the action promises, given the customer afterward. */
+  obstacle?(after: Customer): string | null;
+  /** Replaces the action's `done`, if the response shows that there is more to say. */
+  outcome?(response: WriteResponse): string | null;
 }
+
+/** The fields that matter here, of a change of plan or of a revocation. */
+export interface WriteResponse {
+  readonly bounds?: PlanBounds | null;
+  readonly revoked?: string | null;
+}
+
+type Mode = NonNullable<Customer['plan']>['mode'];
 
 export interface Action {
   readonly label: string;
   /** What the page says afterward. */
   readonly done: string;
   /** The consequences that a preview can't show. */
-  readonly note: string;
+  readonly note: string | Readonly<Record<Mode, string>>;
+  /** Whether the customer's calls alter its effect, so that the preview must follow them. */
+  readonly isLive?: boolean;
   /** Whether it is the obvious choice for a customer in this state. */
   isRemedy?(status: Status, customer: Customer): boolean;
   isAvailable(customer: Customer): boolean;
   /** `form` has the current values, and is empty at first. */
   fields?(report: CustomerReport, status: Status, form: FormData): Child;
   /** A string says what is missing. */
-  change(form: FormData, customer: Customer): Change | string;
+  change(form: FormData, customer: Customer): Change | string | Promise<Change | string>;
 }
 
 const HOUR_MS = 3_600_000;
@@ -154,10 +168,27 @@ function endOf(date: string, customer: Customer, policy: string): string | null 
   return end > customer.time ? new Date(end).toISOString() : null;
 }
 
+const amountOf = (policy: string, bounds: PlanBounds) => BigInt(sizeOf(policy, bounds)?.split('/')[0] ?? 0);
+
+/** A cap wins over any raise, so the limit can end up anywhere from `current` to `wanted`. */
+function underCaps(policy: string, current: bigint, wanted: bigint): Pick<Change, 'obstacle' | 'outcome'> {
+  const kept = `a cap keeps this limit at ${digits(`${current}`)}`;
+  return {
+    obstacle: (after) =>
+      amountOf(policy, boundsOf(after)) > current ? null : `${kept}, so end that override first`,
+    outcome({ bounds }) {
+      const size = bounds ? amountOf(policy, bounds) : wanted;
+      if (size >= wanted) return null;
+      if (size > current) return `The limit was raised only to ${digits(`${size}`)}, because of a cap.`;
+      return `The override was stored, but a cap keeps this limit at ${digits(`${size}`)}.`;
+    },
+  };
+}
+
 const raiseLimit: Action = {
   label: 'Raise a limit',
   done: 'The limit was raised.',
-  note: 'The higher limit stays in effect even if the plan changes. To give more usage than the plan includes, grant credits instead.',
+  note: 'The higher limit stays in effect even if the plan changes, as long as the new plan has a limit with the same period. To give more usage than the plan includes, grant credits instead.',
   isRemedy: (status, customer) => status.limit !== undefined && !lacksBalance(status, customer),
   isAvailable: (customer) => hasPlan(customer) && raisable(customer).length > 0,
   fields({ customer }, status, form) {
@@ -183,14 +214,18 @@ const raiseLimit: Action = {
   change(form, customer) {
     const [policy, size] = [`${form.get('limit')}`, amountIn(form, 'size')];
     const { rate = '', burst } = boundsOf(customer);
-    const current = BigInt(sizeOf(policy, boundsOf(customer))?.split('/')[0] ?? 0);
+    const current = amountOf(policy, boundsOf(customer));
     if (size === null || size <= current) return `Enter a whole number above ${digits(`${current}`)}.`;
     const until = endOf(`${form.get('through')}`, customer, policy);
     if (until === null) return 'Choose today or a later date.';
-    if (policy === 'total') return overriding({ raise: { max: `${size}` }, until });
-    if (policy !== 'rate') return overriding({ raise: { limit: `${size}/${policy}` }, until });
+    const raising = (raise: object) => ({
+      ...overriding({ raise, until }),
+      ...underCaps(policy, current, size),
+    });
+    if (policy === 'total') return raising({ max: `${size}` });
+    if (policy !== 'rate') return raising({ limit: `${size}/${policy}` });
     const larger = burst !== undefined && BigInt(burst) < size && { burst: `${size}` };
-    return overriding({ raise: { rate: `${size}/${rate.split('/')[1]}`, ...larger }, until });
+    return raising({ rate: `${size}/${rate.split('/')[1]}`, ...larger });
   },
 };
 
@@ -245,7 +280,12 @@ const BLOCKS = [
 const block: Action = {
   label: 'Block',
   done: 'The customer was blocked.',
-  note: 'New calls and holds are rejected, even if the subscription changes. Work that is already reserved is still billed.',
+  note: {
+    enforce:
+      'New calls and holds are rejected, even if the subscription changes. Work that is already reserved is still billed.',
+    soft: 'The policy is in soft mode, so calls are still counted and billed. Only new holds and checks by gateways fail, even if the subscription changes.',
+    shadow: 'The policy is in shadow mode, so the block stops nothing until the policy is enforced.',
+  },
   isAvailable: (customer) => hasPlan(customer) && !boundsOf(customer).blocked,
   fields: () => choice('Duration', 'duration', BLOCKS, ''),
   change(form, { time }) {
@@ -268,12 +308,11 @@ const unblock: Action = {
   isAvailable: (customer) => firstBlock(customer) !== undefined || termsOf(customer).blocked === true,
   change(_, customer) {
     const override = firstBlock(customer);
-    if (override !== undefined) return ending(override);
-    return replacing(customer, {
-      ...subscriptionOf(customer),
-      plan: customer.plan?.plan,
-      blocked: undefined,
-    });
+    const subscription = { ...subscriptionOf(customer), plan: customer.plan?.plan, blocked: undefined };
+    return {
+      ...(override === undefined ? replacing(customer, subscription) : ending(override)),
+      outcome: ({ bounds }) => (bounds?.blocked ? 'One block was lifted, but another still applies.' : null),
+    };
   },
 };
 
@@ -289,16 +328,28 @@ export function endOverride(override: Override): Action {
   };
 }
 
-export function revokeGrant({ id, left }: Grant): Action {
+export function revokeGrant({ id }: Grant): Action {
   return {
     label: 'Revoke a grant',
     done: 'The grant was revoked.',
-    note: `This takes back the ${digits(`${left}`)} credits that are left of ${escapeName(`${id}`)}. No other grant changes.`,
+    note: `This takes back whatever is left of ${escapeName(`${id}`)} when you confirm. No other grant changes.`,
+    isLive: true,
     isAvailable: () => true,
-    change: () => ({
-      preview: { credits: `-${left}` },
-      method: 'DELETE',
-      path: (name) => `${pathOf(name)}/credits/${encodeURIComponent(`${id}`)}`,
-    }),
+    async change(_, customer) {
+      // The table that has this button can be seconds old.
+      const { body, failure } = await load<{ readonly grants: readonly Grant[] }>(
+        `${pathOf(customer.name)}/credits`,
+      );
+      if (body === null) return `Could not read the grant: ${failure}.`;
+      const left = `${body.grants.find((one) => one.id === id)?.left ?? 0}`;
+      if (left === '0') return 'Nothing is left of this grant.';
+      return {
+        preview: { credits: `-${left}` },
+        method: 'DELETE',
+        path: (name) => `${pathOf(name)}/credits/${encodeURIComponent(`${id}`)}`,
+        outcome: ({ revoked }) =>
+          `The grant was revoked. In all, ${digits(revoked ?? '0')} of its credits were taken back.`,
+      };
+    },
   };
 }

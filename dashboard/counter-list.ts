@@ -2,12 +2,14 @@
 import type { Customer, SearchResults } from '../src/protocols/http/routes/customers.ts';
 import { hrefOf, linkToCounter } from './counter-page.ts';
 import { badge, mainLimitOf, statusOf, usageBar } from './customer.ts';
-import { type Child, h, render, wrappable } from './dom.ts';
+import { type Child, h, render, STALE_MARK, wrappable } from './dom.ts';
 import { escapeName, restriction } from './format.ts';
 import { load } from './request.ts';
+import { type Trouble, troubleOfFigures } from './trouble.ts';
 
 const HEADINGS = ['Name', 'Value'];
 const PLAN_HEADINGS = ['Plan', 'Usage', 'Credits', 'State'];
+const STALE_LIST = 'These figures are from its own copy, which may be stale and lack counters.';
 
 export class CounterList {
   readonly #container: Element;
@@ -16,6 +18,8 @@ export class CounterList {
   #pages = [''];
   #results: SearchResults | null = null;
   #failure: string | null = null;
+  #trouble: Trouble | null = null;
+  #troubleWhenLoaded: Trouble | null = null;
   #requestId = 0;
 
   constructor(container: Element) {
@@ -23,13 +27,18 @@ export class CounterList {
     this.#show();
   }
 
+  setTrouble(trouble: Trouble | null): void {
+    this.#trouble = trouble;
+    this.#show();
+  }
+
   async refresh(): Promise<void> {
     this.#requestId += 1;
-    const requestId = this.#requestId;
+    const [requestId, trouble] = [this.#requestId, this.#trouble];
     const query = new URLSearchParams({ search: this.#text, after: this.#pages.at(-1) ?? '' });
     const { body, failure } = await load<SearchResults>(`/dashboard/customers?${query}`);
     if (requestId !== this.#requestId) return;
-    [this.#results, this.#failure] = [body, failure];
+    [this.#results, this.#failure, this.#troubleWhenLoaded] = [body, failure, trouble];
     this.#show();
   }
 
@@ -60,6 +69,7 @@ export class CounterList {
     const note = results && restriction(results.readable);
     const [counters, rejected] = [results?.customers ?? [], results?.rejected ?? []];
     const hasPlans = [...counters, ...rejected].some(({ plan }) => plan !== null);
+    const trouble = troubleOfFigures(this.#trouble, this.#troubleWhenLoaded);
     render(
       this.#container,
       h('h1', {}, 'Counters'),
@@ -77,6 +87,11 @@ export class CounterList {
         }),
       ),
       h(
+        'p',
+        { class: 'stale notice', role: 'status', hidden: !trouble?.isStale },
+        trouble?.isStale ? `${trouble.reason} ${STALE_LIST}` : null,
+      ),
+      h(
         'section',
         { 'aria-label': 'Recently rejected', hidden: rejected.length === 0 },
         h('h2', {}, 'Recently rejected'),
@@ -84,6 +99,7 @@ export class CounterList {
         table(
           rejected.toSorted((a, b) => a.name.localeCompare(b.name)),
           hasPlans,
+          trouble,
         ),
       ),
       h(
@@ -91,7 +107,7 @@ export class CounterList {
         { 'aria-label': 'Counters' },
         h('h2', { hidden: rejected.length === 0 }, 'All counters'),
         this.#failure === null
-          ? results && (counters.length > 0 ? table(counters, hasPlans) : this.#emptyState(results))
+          ? results && (counters.length > 0 ? table(counters, hasPlans, trouble) : this.#emptyState(results))
           : h('p', { class: 'bad', role: 'alert' }, `Could not load the counters: ${this.#failure}.`),
         this.#pager(results?.next ?? null),
       ),
@@ -132,7 +148,8 @@ export class CounterList {
   }
 }
 
-function table(counters: readonly Customer[], hasPlans: boolean): Child {
+function table(counters: readonly Customer[], hasPlans: boolean, trouble: Trouble | null): Child {
+  const mark = trouble?.isStale ? STALE_MARK : null;
   const headings = hasPlans ? [...HEADINGS, ...PLAN_HEADINGS] : HEADINGS;
   const heading = (text: string) => h('th', { scope: 'col', class: text.toLowerCase() }, text);
   const row = (counter: Customer) =>
@@ -140,8 +157,8 @@ function table(counters: readonly Customer[], hasPlans: boolean): Child {
       'tr',
       {},
       h('th', { class: 'name', scope: 'row' }, linkToCounter(counter.name)),
-      h('td', { class: 'value' }, wrappable(counter.value)),
-      hasPlans ? planCells(counter) : null,
+      h('td', { class: 'value' }, wrappable(counter.value), mark),
+      hasPlans ? planCells(counter, trouble, mark) : null,
     );
   return h(
     'table',
@@ -151,14 +168,14 @@ function table(counters: readonly Customer[], hasPlans: boolean): Child {
   );
 }
 
-function planCells(customer: Customer): Child {
+function planCells(customer: Customer, trouble: Trouble | null, mark: Child): Child {
   const { plan, credits } = customer;
   if (plan === null) return h('td', { class: 'none', colspan: PLAN_HEADINGS.length });
   const limit = mainLimitOf(customer);
   return [
     h('td', { class: 'plan' }, plan.plan ?? '–'),
-    h('td', { class: 'usage' }, limit === undefined ? '–' : usageBar(limit, customer)),
+    h('td', { class: 'usage' }, limit === undefined ? '–' : usageBar(limit, customer), mark),
     h('td', { class: credits === undefined ? 'credits none' : 'credits' }, wrappable(credits ?? null)),
-    h('td', { class: 'state' }, badge(statusOf(customer))),
+    h('td', { class: 'state' }, badge(statusOf(customer, trouble))),
   ];
 }

@@ -23,12 +23,13 @@ import {
   statusOf,
   verdictBox,
 } from './customer.ts';
-import { type Child, h, render, textTable, wrappable } from './dom.ts';
+import { type Child, h, render, STALE_MARK, textTable, wrappable } from './dom.ts';
 import { count, duration, escapeName, plural } from './format.ts';
 import { type FromNodes, MAX_RANGE_MS } from './model.ts';
 import { instant, LIMIT_HEADINGS, limitRow } from './plan.ts';
 import { plot } from './plot.ts';
 import { customerPath, type Loaded, load } from './request.ts';
+import { type Trouble, troubleOfFigures } from './trouble.ts';
 
 /** The response of `GET /counter/NAME/quota`. */
 interface Quota {
@@ -84,7 +85,9 @@ export class CounterPage {
   readonly #path: string;
   #report: Loaded<CustomerReport> | null = null;
   #windows: Windows = { meters: [], peer: null };
-  #isStale = false;
+  #troubleNow: Trouble | null;
+  #troubleWhenLoaded: Trouble | null = null;
+  #dialog: ActionDialog | null = null;
   #points: { readonly at: number; readonly value: number }[] = [];
   /** The query of the quota that the user asked for. */
   #limits = '';
@@ -99,15 +102,25 @@ export class CounterPage {
   #outcome = '';
   #requestId = 0;
 
-  constructor(name: string) {
+  constructor(name: string, trouble: Trouble | null) {
+    this.#troubleNow = trouble;
     this.#name = name;
     this.#path = `/counter/${encodeURIComponent(name)}`;
     this.#show();
   }
 
-  /** The details are a local read, which succeeds even on a node that is missing writes. */
-  setStale(isStale: boolean): void {
-    this.#isStale = isStale;
+  setTrouble(trouble: Trouble | null): void {
+    this.#troubleNow = trouble;
+    this.#dialog?.setTrouble(trouble);
+    this.#show();
+  }
+
+  get #trouble(): Trouble | null {
+    return troubleOfFigures(this.#troubleNow, this.#troubleWhenLoaded);
+  }
+
+  get #isStale(): boolean {
+    return this.#trouble?.isStale === true;
   }
 
   async refresh(): Promise<void> {
@@ -117,17 +130,19 @@ export class CounterPage {
       return;
     }
     this.#requestId += 1;
-    const requestId = this.#requestId;
+    const [requestId, trouble] = [this.#requestId, this.#troubleNow];
     const path = customerPath(this.#name);
     const [report, quota] = await Promise.all([load<CustomerReport>(path), this.#loadQuota()]);
     const details = report.body?.customer ?? null;
     const windows = await this.#loadWindows(details);
     if (requestId !== this.#requestId) return;
     [this.#report, this.#windows, this.#quota] = [report, windows, quota];
+    this.#troubleWhenLoaded = trouble;
+    this.#dialog?.refresh();
     if (details?.holds.count) void this.#refreshHolds();
     if (report.body?.customer.plan) void this.#refreshAccount(report.body);
     const point = { at: performance.now(), value: Number(details?.value) };
-    if (Number.isFinite(point.value))
+    if (Number.isFinite(point.value) && !this.#isStale)
       this.#points = [...this.#points.filter(({ at }) => point.at - at <= MAX_RANGE_MS), point];
     this.#show();
   }
@@ -146,7 +161,7 @@ export class CounterPage {
   async #loadQuota(): Promise<Loaded<Quota> | null> {
     if (this.#limits === '') return null;
     // It is a linearizable read, which would only time out.
-    if (this.#isStale) return { body: null, failure: NO_MAJORITY };
+    if (this.#troubleNow?.isStale) return { body: null, failure: NO_MAJORITY };
     return load(`${this.#path}/quota?${this.#limits}`);
   }
 
@@ -192,11 +207,12 @@ export class CounterPage {
       resolution: 1,
     };
     const limits = limitsOf(customer);
+    const section = (label: string, content: Child) => sectionOf(label, content, this.#isStale);
     const history = [historyChart(customer), historyTable(customer)];
     return [
       plan === null
         ? plot(chart, () => this.#show())
-        : h('section', { 'aria-label': 'Verdict' }, verdictBox(report, this.#isStale), this.#actions(report)),
+        : h('section', { 'aria-label': 'Verdict' }, verdictBox(report, this.#trouble), this.#actions(report)),
       section('Limits', limits.length === 0 || !customer.isKnown ? null : metersTable(limits, customer)),
       section('Plan and credits', customer.isKnown ? planFacts(customer) : null),
       section(
@@ -225,7 +241,7 @@ export class CounterPage {
 
   #actions(report: CustomerReport): Child {
     if (!report.mayAssign) return null;
-    const status = statusOf(report.customer);
+    const status = statusOf(report.customer, this.#trouble);
     const button = (action: Action) =>
       this.#button(
         action,
@@ -250,9 +266,15 @@ export class CounterPage {
   ): Child {
     const onclick = (event: MouseEvent) => {
       // The second click of a double click on Confirm may land here.
-      if (event.detail <= 1) new ActionDialog(action, report, (outcome) => this.#finish(outcome));
+      if (event.detail > 1) return;
+      this.#dialog = new ActionDialog(action, report, this.#trouble, (outcome) => {
+        this.#dialog = null;
+        this.#finish(outcome);
+      });
     };
-    return report.mayAssign ? h('button', { type: 'button', ...attributes, onclick }, text) : null;
+    return report.mayAssign
+      ? h('button', { type: 'button', ...attributes, disabled: this.#isStale, onclick }, text)
+      : null;
   }
 
   #finish(outcome: string): void {
@@ -337,8 +359,20 @@ export class CounterPage {
     const note = this.#isStale ? "this node's copy, may be stale" : exists ? '' : 'does not exist';
     return [
       tile('Value', null, [wrappable(value), ''], note, this.#isStale),
-      tile('Held', null, [wrappable(held), ''], `by ${plural(holds.count, 'hold')}`, false),
-      tile('TTL', null, [ttlMs === null ? 'None' : duration(ttlMs), ''], '', false),
+      tile(
+        'Held',
+        null,
+        [wrappable(held), ''],
+        this.#isStale ? 'may be stale' : `by ${plural(holds.count, 'hold')}`,
+        this.#isStale,
+      ),
+      tile(
+        'TTL',
+        null,
+        [ttlMs === null ? 'None' : duration(ttlMs), ''],
+        this.#isStale ? 'may be stale' : '',
+        this.#isStale,
+      ),
     ];
   }
 
@@ -427,11 +461,11 @@ function scroller(label: string, kind: string, table: Child): Child {
 }
 
 /** An empty section keeps its place, so that the forms after it keep their focus and their text. */
-function section(label: string, content: Child): Child {
+function sectionOf(label: string, content: Child, isStale: boolean): Child {
   return h(
     'section',
     { 'aria-label': label, hidden: content === null },
-    content && [h('h2', {}, label), content],
+    content && [h('h2', {}, label, isStale ? STALE_MARK : null), content],
   );
 }
 

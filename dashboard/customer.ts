@@ -14,6 +14,7 @@ import {
   type Verdict,
   verdictOf,
 } from './plan.ts';
+import type { Trouble } from './trouble.ts';
 
 export type Meter = Omit<Customer['meters'][number], 'type'>;
 
@@ -25,7 +26,20 @@ export interface Status extends Verdict {
 const NOT_FOUND =
   'Nothing is recorded under this name: no usage, plan, credits or recent rejection. Check its spelling.';
 
-export function statusOf(customer: Customer): Status {
+/** The customer's state, which never contradicts the `trouble` of the cluster. */
+export function statusOf(customer: Customer, trouble: Trouble | null): Status {
+  const status = statusInCopy(customer);
+  if (trouble?.isStale) {
+    const known = status.cause === null ? '' : ` The last state that it knows is “${status.label}”.`;
+    const text = `${trouble.reason} Its copy of this customer may be stale.${known}`;
+    return { cause: null, text, label: 'Unknown', tone: 'neutral' };
+  }
+  if (trouble === null || status.tone !== 'good') return status;
+  const text = `${trouble.reason} The customer's plan is not in the way.`;
+  return { cause: null, text, label: 'Calls may fail', tone: 'bad' };
+}
+
+function statusInCopy(customer: Customer): Status {
   const { plan, planUnknown, periods, rejection, time, isKnown } = customer;
   if (plan === null || !isKnown)
     return { cause: null, text: NOT_FOUND, label: 'No such customer', tone: 'neutral' };
@@ -82,15 +96,14 @@ export function usageBar(limit: Meter, { plan, periods }: Customer): Child {
   ];
 }
 
-export function verdictBox({ customer, silentNodes }: CustomerReport, isStale: boolean): Child {
-  const status = statusOf(customer);
+export function verdictBox({ customer, silentNodes }: CustomerReport, trouble: Trouble | null): Child {
+  const status = statusOf(customer, trouble);
   return h(
     'div',
     { class: `verdict ${status.tone}` },
     h('h2', {}, status.label),
     h('p', {}, status.text),
     customer.isKnown ? h('p', { class: 'rejection' }, describeRejection(customer, silentNodes)) : null,
-    isStale ? h('p', { class: 'bad' }, 'This node is not ready, so its copy may be stale.') : null,
   );
 }
 

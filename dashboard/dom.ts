@@ -16,12 +16,14 @@ export function h(tag: string, attributes: Attributes = {}, ...children: readonl
   return { tag, attributes, children };
 }
 
-/** A table whose first column names the rows, and whose other columns are aligned to the right. */
+/** A table whose first column names the rows, and whose other columns are aligned to the right. On a phone, each row is a card. */
 export function textTable(headings: readonly string[], rows: readonly (readonly Child[])[]): Child {
   const heading = (text: string, at: number) =>
     h('th', { class: at === 0 ? 'name' : 'number', scope: 'col' }, text);
   const cell = (content: Child, at: number) =>
-    at === 0 ? h('th', { class: 'name', scope: 'row' }, content) : h('td', { class: 'number' }, content);
+    at === 0
+      ? h('th', { class: 'name', scope: 'row' }, content)
+      : h('td', { class: 'number', 'data-label': headings[at] || null }, content);
   return h(
     'table',
     { class: 'meters' },
@@ -34,14 +36,19 @@ export function textTable(headings: readonly string[], rows: readonly (readonly 
   );
 }
 
-/** Formats a value so that it can wrap after any thousands separator. */
+/** A longer number may not fit in its column. */
+const MAX_UNBROKEN_LENGTH = 12;
+
+/** Formats a value. It stays on one line, unless it is so long that it may have to wrap after a thousands separator. */
 export function wrappable(value: string | null): Child {
-  return value === null
-    ? '–'
-    : digits(value)
-        .split(/(?<=,)/)
-        .map((group) => [group, h('wbr')]);
+  if (value === null) return '–';
+  const text = digits(value);
+  if (text.replaceAll(',', '').length <= MAX_UNBROKEN_LENGTH) return h('span', { class: 'amount' }, text);
+  return text.split(/(?<=,)/).map((group) => [group, h('wbr')]);
 }
+
+/** Marks figures that come from a copy that may have missed writes. */
+export const STALE_MARK = h('small', { class: 'stale' }, 'may be stale');
 
 /** Patches the content of `parent` to match `children`. */
 export function render(parent: Element, ...children: readonly Child[]): void {

@@ -117,6 +117,10 @@ function needsRestore(damaged: readonly NodeView[], members: readonly string[]):
   };
 }
 
+export function hasMajority({ nodes }: View): boolean {
+  return nodes.filter(({ isLinked }) => isLinked).length >= majorityOf(nodes.length);
+}
+
 function outage({ cluster: { own }, nodes }: View): Finding | null {
   if (!own.ready && !own.nodes.some(({ address }) => address === own.node)) {
     const advice = 'Send clients to one of the current members.';
@@ -145,8 +149,8 @@ function outage({ cluster: { own }, nodes }: View): Finding | null {
     severity: 'critical',
     headline: `No majority: ${lost.length} of ${own.nodes.length} nodes ${isOne ? 'is' : 'are'} unreachable`,
     detail:
-      'This node cannot commit writes. By default, it stores plain increments as pending and applies them when a majority is back. ' +
-      'Limits, holds and linearizable reads fail.',
+      'This node cannot commit writes, and its values may be stale. Limits, holds and linearizable reads fail. ' +
+      'So do plain increments, unless the node runs with --minority accept.',
     advice: `${remedy} If their data is gone, see “Recover from a lost majority” in docs/backup.md.`,
   };
 }

@@ -1,26 +1,26 @@
-/** Merges the histories that the nodes keep of their own clients' requests. It doesn't use the DOM. */
-import type { Sample } from '../src/service/statistics/history.ts';
-import type { FromNodes, Point } from './model.ts';
+/** Merges the histories of the nodes' requests, including nodes that are down. It doesn't use the DOM. */
+import type { NodeHistory } from '../src/service/statistics/cluster-history.ts';
+import type { Point } from './model.ts';
 
 const COUNTS = ['counted', 'pending', 'rejected', 'failed', 'reads'] as const;
 type Counts = Record<(typeof COUNTS)[number], number>;
 
-/** The response of `GET /status/history`. */
+/** The response of `GET /dashboard/history`. */
 export interface History {
   readonly intervalMs: number;
-  readonly samples: readonly Sample[];
+  readonly nodes: readonly NodeHistory[];
 }
 
 /**
  * The cluster's history as rates, oldest first, ending at the monotonic time `now`. Samples are aligned by their age, so
  * clocks that differ don't shift them.
  */
-export function mergeHistories({ own, others }: FromNodes<History>, now: number): Point[] {
-  const { intervalMs } = own;
+export function mergeHistories({ intervalMs, nodes }: History, now: number): Point[] {
   const sums = new Map<number, Counts & { timed: number; totalMs: number }>();
-  for (const { samples } of [own, ...Object.values(others)].filter((one) => one !== null)) {
+  for (const { ageMs, samples } of nodes) {
+    const latest = Math.round(ageMs / intervalMs);
     for (const sample of samples) {
-      const age = Math.round(((samples.at(-1)?.time ?? 0) - sample.time) / intervalMs);
+      const age = latest + Math.round(((samples.at(-1)?.time ?? 0) - sample.time) / intervalMs);
       const sum = sums.get(age) ?? {
         counted: 0,
         pending: 0,
@@ -37,6 +37,8 @@ export function mergeHistories({ own, others }: FromNodes<History>, now: number)
       sums.set(age, sum);
     }
   }
+  // The nodes' intervals don't end together, so only some of them have reported the latest one.
+  sums.delete(0);
   return [...sums]
     .sort(([a], [b]) => b - a)
     .map(([age, { timed, totalMs, ...rates }]) => ({

@@ -5,12 +5,13 @@ import { CounterPage, counterIn } from './counter-page.ts';
 import { type Child, h, render } from './dom.ts';
 import { diagnose, type Finding } from './health.ts';
 import { type History, mergeHistories } from './history.ts';
-import { type ClusterStatus, type FromNodes, MAX_GAP_MS, Model, type View } from './model.ts';
+import { type ClusterStatus, MAX_GAP_MS, Model, type View } from './model.ts';
 import { NodeValues } from './node-values.ts';
 import { diagram, footer, health, lost, membership, nodesSection, SEVERITIES } from './overview.ts';
 import { policiesTable } from './policies.ts';
 import { rankings } from './rankings.ts';
 import { load, poll } from './request.ts';
+import { type Trouble, troubleIn } from './trouble.ts';
 
 /** A broken link should appear within a second, and the nodes need half of that to detect it. */
 const STATUS_INTERVAL_MS = 200;
@@ -29,6 +30,7 @@ let updatedAt = Date.now();
 /** Why the latest status couldn't be loaded. */
 let failure: string | null = null;
 let errorStatus: number | undefined;
+let trouble: Trouble | null = null;
 let needsHistory = true;
 /** Null while a view is shown. */
 let counterPage: CounterPage | null = null;
@@ -43,6 +45,7 @@ function byId(id: string): HTMLElement {
 
 function redraw(): void {
   if (view === null && failure === null) return;
+  updateTrouble();
   const findings = view === null || failure !== null ? null : diagnose(view);
   const severity = findings?.[0].severity ?? 'critical';
   const banner =
@@ -57,7 +60,6 @@ function redraw(): void {
   document.body.classList.toggle('lost', failure !== null);
   if (view === null || view.nodes.length === 0) return;
   render(byId('footer'), footer(view));
-  counterPage?.setStale(failure !== null || !view.cluster.own.ready);
   if (shown !== 'cluster') return;
   const availability = failure !== null ? 'lost' : severity === 'critical' ? 'outage' : 'available';
   render(byId('charts'), charts(view, availability, redraw));
@@ -65,6 +67,14 @@ function redraw(): void {
   render(byId('nodes'), nodesSection(view));
   render(byId('policies'), policiesTable(view));
   render(byId('membership'), membership(view));
+}
+
+function updateTrouble(): void {
+  const [previous, next] = [trouble, troubleIn(view, failure)];
+  if (previous?.reason === next?.reason) return;
+  trouble = next;
+  for (const part of [counters, nodeValues, counterPage]) part?.setTrouble(trouble);
+  if (previous?.isStale && !next?.isStale) refreshContent();
 }
 
 function viewLinks(finding: Finding | undefined): Child {
@@ -102,7 +112,7 @@ const hasCluster = () => view !== null && view.nodes.length > 0;
 async function refreshHistory(): Promise<void> {
   if (!needsHistory || shown !== 'cluster') return;
   needsHistory = false;
-  const { body } = await load<FromNodes<History>>('/dashboard/history');
+  const { body } = await load<History>('/dashboard/history');
   if (body === null) needsHistory = true;
   else model.backfill(mergeHistories(body, performance.now()));
 }
@@ -137,7 +147,7 @@ function viewIn(hash: string): typeof shown {
 
 function navigate(): void {
   const name = counterIn(location.hash);
-  counterPage = name === null ? null : new CounterPage(name);
+  counterPage = name === null ? null : new CounterPage(name, trouble);
   shown = name === null ? viewIn(location.hash) : null;
   for (const id of Object.keys(VIEWS)) byId(id).hidden = id !== shown;
   byId('counter').replaceChildren(...(counterPage === null ? [] : [counterPage.element]));

@@ -157,7 +157,7 @@ export class Model {
     };
   }
 
-  /** Fills in the times that this model has no points for. The others stay, since `history` lacks nodes that are down. */
+  /** Fills in the times that this model has no points for. The others stay, because they are more detailed. */
   backfill(history: readonly Point[]): void {
     const missing = history.filter(({ at }) => !this.#points.some((own) => Math.abs(own.at - at) < RATE_MS));
     this.#points = [...this.#points, ...missing].sort((a, b) => a.at - b.at);

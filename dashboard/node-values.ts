@@ -3,6 +3,7 @@ import { linkToCounter } from './counter-page.ts';
 import { type Child, h, render, wrappable } from './dom.ts';
 import type { FromNodes, NodeView } from './model.ts';
 import { load } from './request.ts';
+import type { Trouble } from './trouble.ts';
 
 interface Page {
   readonly counters: readonly { readonly name: string; readonly value: string }[];
@@ -30,10 +31,16 @@ export class NodeValues {
   #after = '';
   #pages: Pages | null = null;
   #failure: string | null = null;
+  #trouble: Trouble | null = null;
   #requestId = 0;
 
   constructor(container: Element) {
     this.#container = container;
+  }
+
+  setTrouble(trouble: Trouble | null): void {
+    this.#trouble = trouble;
+    this.#show();
   }
 
   restrictTo(prefixes: readonly string[]): void {
@@ -87,6 +94,9 @@ export class NodeValues {
         }),
       ),
       this.#prefixButtons(),
+      this.#trouble?.isStale
+        ? h('p', { class: 'stale' }, `${this.#trouble.reason} These values may be stale.`)
+        : null,
       this.#failure === null ? null : h('p', { class: 'bad' }, `Could not load counters: ${this.#failure}.`),
       rows.length > 0 ? this.#table(rows) : pages === null ? null : this.#emptyState(),
       this.#pager(rows),

@@ -32,6 +32,8 @@ export interface Sent {
   /** `not applied` is about this attempt, and `rejected` about all attempts with its key. */
   readonly outcome: 'applied' | 'rejected' | 'not applied' | 'unknown';
   readonly reason: string;
+  /** The response, if the write was applied. */
+  readonly body?: object;
 }
 
 /** Sends a write with an idempotency key to the serving node. Never rejects. */
@@ -44,8 +46,9 @@ export async function send(method: string, path: string, key: string, body?: obj
       headers: { Accept: 'application/json', 'Idempotency-Key': key, 'Quorate-Dashboard': '1' },
       signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
     });
-    const { code, detail: reason = response.statusText } = await response.json();
-    if (response.ok) return { outcome: 'applied', reason };
+    const json = await response.json();
+    const { code, detail: reason = response.statusText } = json;
+    if (response.ok) return { outcome: 'applied', reason, body: json };
     const promised = response.headers.get('Counter-Outcome');
     // A key stores the rejection of a change of plan, but not that of a grant.
     if (code === 'bad-request' && promised === 'refused') return { outcome: 'rejected', reason };

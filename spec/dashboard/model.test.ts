@@ -3,6 +3,7 @@ import { bytes, duration, escapeName } from '../../dashboard/format.ts';
 import { diagnose, THRESHOLDS } from '../../dashboard/health.ts';
 import { mergeHistories } from '../../dashboard/history.ts';
 import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
+import { troubleIn, troubleOfFigures } from '../../dashboard/trouble.ts';
 import { LOW_DISK_SPACE_BYTES } from '../../src/app/node/health.ts';
 import { statusOf } from '../../src/protocols/http/routes/status.ts';
 import { UNRESERVED_KEYS } from '../../src/service/auth/access.ts';
@@ -245,20 +246,41 @@ test('in an outage, pending increments are not counted as throughput and have no
   t.is(backlog, 7);
 });
 
+test("the serving node's copy is stale unless it is ready and has a majority", (t) => {
+  const troubleOf = (own: ClusterStatus['own'], failure: string | null = null) =>
+    troubleIn(new Model().update({ own, others: {} }, 0), failure);
+  const own = status(1, [3]);
+  t.is(troubleOf(own), null);
+  t.like(troubleOf({ ...status(1, [2, 3]), ready: true }), { isStale: true });
+  t.like(troubleOf({ ...own, ready: false, reason: 'catching up' }), { isStale: true });
+  t.like(troubleOf(own, 'the node is not responding'), { isStale: true });
+  t.deepEqual(troubleOf({ ...own, clock: { ...own.clock, isSynchronized: false } }), {
+    isStale: false,
+    reason: 'Writes with limits are failing: node 1 has no cluster time.',
+  });
+});
+
+test('figures that were loaded in an outage are still stale after it', (t) => {
+  const outage = { isStale: true, reason: '' };
+  t.is(troubleOfFigures(null, outage), outage);
+  t.is(troubleOfFigures(outage, null), outage);
+  t.is(troubleOfFigures(null, { isStale: false, reason: '' }), null);
+});
+
 const NONE = { counted: 0, pending: 0, rejected: 0, failed: 0, reads: 0 };
 
 test("the nodes' histories are aligned by age and added up as rates", (t) => {
   const history = (
     ...samples: readonly (readonly [time: number, counted: number, latencyMs: number | null])[]
   ) => ({
-    intervalMs: 2_000,
+    ageMs: 2_100,
     samples: samples.map(([time, counted, latencyMs]) => ({ ...NONE, time, counted, latencyMs })),
   });
   const own = history([2_000, 0, null], [4_003, 30, 1]);
-  const others = { ahead: history([90_000, 10, 5]), down: null };
-  t.like(mergeHistories({ own, others }, 500), [
-    { at: -1_500, counted: 0, latency: null },
-    { at: 500, counted: 20, latency: 0.002 },
+  const nodes = [own, history([90_000, 10, 5]), { ...history([7_000, 8, null]), ageMs: 3_900 }];
+  t.like(mergeHistories({ intervalMs: 2_000, nodes }, 500), [
+    { at: -3_500, counted: 4, latency: null },
+    { at: -1_500, counted: 20, latency: 0.002 },
   ]);
 });
 

@@ -2,14 +2,17 @@
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Browser, Locator, Page } from 'playwright-core';
+import { mergeHistories } from '../../dashboard/history.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { CalendarCluster } from '../billing/calendar-cluster.ts';
-import { type NodeProcess, TIMEOUT_MS } from '../cluster/processes.ts';
+import { eventually, type NodeProcess, TIMEOUT_MS } from '../cluster/processes.ts';
 import { hasBrowser, launchBrowser, PHONE } from './browser.ts';
 
 const POLICIES = `policies:
   api: { prefix: "api:", expire: never, history: 3, default: free, plans: { free: { limit: 100/month },
-    pro: { limit: 1000000/month }, prepaid: { limit: 0/month }, slow: { limit: 1000/month, rate: 2/1h } } }
+    pro: { limit: 1000000/month }, prepaid: { limit: 0/month }, slow: { limit: 1000/month, rate: 2/1h },
+    bulk: { limit: 1000/month, rate: 600/1m, burst: 50 }, steady: { limit: 1000/month, rate: 5/1s } } }
+  tokens: { prefix: "tokens:", expire: never, mode: soft, limit: 1000/day }
   partners: { prefix: "partner:", expire: never, plans: { standard: { limit: 500/day } } }`;
 const NOW = '2030-02-10T00:00:00Z';
 
@@ -199,6 +202,91 @@ async function confirm(page: Page, row: RegExp, outcome: string): Promise<void> 
   await page.getByText(outcome).waitFor();
 }
 
+check('a raise that a cap cancels is refused, and one that it lowers says so', async (t) => {
+  await subscribe('api:capped', { plan: 'pro', limit: '50/day' });
+  const cap = (limit: string) =>
+    cluster.succeed('PUT /counter/api:capped/overrides/budget', { cap: { limit } });
+  await cap('40/day');
+  const page = await begin(t, 'api:capped', 'cap at limit 40/day', 'Raise a limit');
+  await page.keyboard.type('300');
+  await page.getByText('Not possible: a cap keeps this limit at 40').waitFor();
+  t.is(await button(page, 'Confirm').getAttribute('aria-disabled'), 'true');
+  await cap('1200/day');
+  await page.keyboard.type('0');
+  await confirm(page, /^Limit per day 50 1,200$/, 'The limit was raised only to 1,200, because of a cap.');
+});
+
+check('the burst of a raised rate does not reach a plan with another rate', async (t) => {
+  await subscribe('api:bursty', { plan: 'bulk' });
+  const page = await begin(t, 'api:bursty', 'bulk, of the policy', 'Raise a limit');
+  await page.keyboard.type('60000');
+  await confirm(page, /^Rate /, 'The limit was raised.');
+  await subscribe('api:bursty', { plan: 'steady' });
+  t.is(await call('api:bursty', 6), 409);
+});
+
+check("a revocation's preview follows the credits that are spent in the meantime", async (t) => {
+  await subscribe('api:spender', { plan: 'prepaid' });
+  for (const id of ['first', 'second'])
+    await cluster.succeed(`PUT /counter/api:spender/credits/${id}`, 1_000);
+  const page = await begin(t, 'api:spender', 'prepaid, of the policy', 'Revoke first');
+  await effect(page, /^Credits 2,000 1,000$/).waitFor();
+  await cluster.succeed('POST /counter/api:spender', 900);
+  await confirm(page, /^Credits 1,100 1,000$/, '100 of its credits were taken back');
+  t.like(await read('api:spender/credits'), { left: '1000' });
+});
+
+check('a change to an unlimited plan warns that the credits will wait', async (t) => {
+  await subscribe('api:waiting', { plan: 'prepaid', limit: 'unlimited/month' });
+  await cluster.succeed('PUT /counter/api:waiting/credits/pi_1', 250_000);
+  const page = await begin(t, 'api:waiting', 'prepaid, of the policy', 'Change plan');
+  await page.getByRole('checkbox', { name: /^Keep the subscription's terms/ }).check();
+  await page.getByRole('radio', { name: 'pro', exact: true }).click();
+  await effect(page, /^Plan prepaid pro$/).waitFor();
+  t.regex(`${await page.getByRole('group', { name: 'Effect' }).locator('p').textContent()}`, /credits/);
+});
+
+check('in soft mode, the dialog says that a block does not stop calls', async (t) => {
+  await cluster.succeed('POST /counter/tokens:acme', 1);
+  const page = await begin(t, 'tokens:acme', 'soft mode', 'Block');
+  const text = `${await page.getByRole('dialog').textContent()}`;
+  t.regex(text, /calls are still counted/);
+  t.notRegex(text, /rejected/);
+  await confirm(page, /^State Active Blocked$/, 'The customer was blocked.');
+  t.is(await call('tokens:acme', 1), 200);
+});
+
+/** The buttons that are off the screen, and the numbers that take several lines. */
+const LAYOUT_FAULTS = `(() => {
+  const faults = [...document.querySelectorAll('button')]
+    .filter((one) => one.getBoundingClientRect().right > innerWidth)
+    .map((one) => one.textContent);
+  for (const cell of document.querySelectorAll('td, dd')) {
+    const texts = document.createTreeWalker(cell, NodeFilter.SHOW_TEXT);
+    for (let text; (text = texts.nextNode()); )
+      for (const { 0: number, index } of text.data.matchAll(/\\d[\\d,]*/g)) {
+        const range = new Range();
+        range.setStart(text, index);
+        range.setEnd(text, index + number.length);
+        if (range.getClientRects().length > 1 || /^\\d+,$/.test(text.data)) faults.push(number);
+      }
+  }
+  return document.documentElement.scrollWidth > innerWidth ? [...faults, 'the page'] : faults;
+})()`;
+
+check('on a phone, every button is on the screen, and no number is broken', async (t) => {
+  await subscribe('api:large', { plan: 'pro', limit: ['250000000/month', '90000000/day'] });
+  await cluster.succeed('PUT /counter/api:large/credits/pi_3PqRsTuVwXyZ0123456789ab', 125_000_000);
+  await cluster.succeed('PUT /counter/api:large/overrides/budget', { cap: { limit: '80000000/day' } });
+  await cluster.succeed('POST /counter/api:large', 12_345_678);
+  const page = await open(t, '#/counter/api:large');
+  await page.getByRole('button', { name: /^Revoke / }).waitFor();
+  t.deepEqual(await page.evaluate(LAYOUT_FAULTS), []);
+  await page.getByRole('button', { name: /^Revoke / }).click();
+  await effect(page, /^Credits 125,000,000 0$/).waitFor();
+  t.deepEqual(await page.evaluate(LAYOUT_FAULTS), []);
+});
+
 check('a plan that changes after the preview is not overwritten', async (t) => {
   await subscribe('api:raced', { plan: 'pro' });
   const page = await begin(t, 'api:raced', 'pro, of the policy', 'Change plan');
@@ -313,3 +401,41 @@ check(
     }
   },
 );
+
+check("a dead node's traffic stays in the history", async (t) => {
+  const rejected = async () => {
+    const { body } = await nodeAt(0).request('GET', '/dashboard/history');
+    return mergeHistories(JSON.parse(body), 0).reduce((sum, point) => sum + 2 * point.rejected, 0);
+  };
+  for (let count = 0; count < 20; count += 1) await nodeAt(2).request('POST', '/counter/full?max=0', '1');
+  await eventually('the node has shared its counts', async () => (await rejected()) >= 20 || null);
+  await nodeAt(2).stop('SIGKILL');
+  t.true((await rejected()) >= 20);
+});
+
+check('without a majority, every figure is marked as stale, and no customer is active', async (t) => {
+  await eventually(
+    'a counter is set',
+    async () => (await nodeAt(0).request('PUT', '/counter/pears', '5')).status === 200 || null,
+  );
+  await nodeAt(2).stop('SIGKILL');
+  const [list, customer] = [await open(t), await open(t, '#/counter/api:wayne')];
+  await state(customer, 'Active').waitFor();
+  await button(customer, 'Block').click();
+  await effect(customer, /^State Active Blocked$/).waitFor();
+  await nodeAt(1).stop('SIGKILL');
+  await customer.getByText("Not possible: this node's copy may be stale").waitFor();
+  await button(customer, 'Cancel').click();
+  await state(customer, 'Unknown').waitFor();
+  t.notRegex(`${await customer.locator('main').textContent()}`, /accepted|Active/);
+  await state(customer, 'Limits may be stale').waitFor();
+  t.true(await button(customer, 'Block').isDisabled());
+  await list.getByRole('searchbox').fill('pea');
+  await list.getByRole('row', { name: /^pears 5 may be stale/ }).waitFor();
+  await list.getByRole('searchbox').fill('wayne');
+  await list.getByRole('row', { name: /^api:wayne .* may be stale .*Unknown$/ }).waitFor();
+  t.is(await list.getByText('Active').count(), 0);
+  await nodeAt(1).start();
+  await state(customer, 'Active').waitFor();
+  t.is(await customer.getByText('may be stale').count(), 0);
+});

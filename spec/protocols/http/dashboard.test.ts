@@ -151,7 +151,6 @@ test('a relayed peer is queried through its relay, which forwards nothing but da
   configuration.mock.resetCalls();
   for (const [name, url] of [
     ['nodes', '/status'],
-    ['history', '/status/history'],
     ['counters?prefix=a%26', '/counters?prefix=a%26&stale'],
     ['details/a%2Fb', '/counter/a%2Fb/details'],
   ]) {

@@ -46,6 +46,7 @@ import { TokenReloader } from '../../service/auth/tokens.ts';
 import { openArchive } from '../../service/backup/archive/open.ts';
 import { ContinuousBackup } from '../../service/backup/continuous.ts';
 import type { Settings } from '../../service/settings.ts';
+import { HISTORY_MESSAGE } from '../../service/statistics/cluster-history.ts';
 import { Metrics, metered } from '../../service/statistics/metrics.ts';
 import { thresholdReporter } from '../../service/statistics/policy-metrics.ts';
 import { TraceFile } from '../../service/trace/file.ts';
@@ -126,8 +127,9 @@ export async function startNode(
   const [failed, left] = [Promise.withResolvers<Error>(), Promise.withResolvers<void>()];
   let hasLeft = false;
   const [bound, boot] = [{ ...settings } as BoundSettings, randomUUID()];
-  const scripts = createScriptCache(() => service.node.links, metrics);
-  const parts = { security, scripts, metrics, log, throttledLog: throttled(log), gate: new Gate() };
+  const links = () => service.node.links;
+  const scripts = createScriptCache(links, metrics);
+  const parts = { security, scripts, links, metrics, log, throttledLog: throttled(log), gate: new Gate() };
   const billing = new BillingExchange(() => service, directory, log);
   const linkOptions = { ...linkOptionsOf(parts, billing), log, clock: trace ?? undefined, nonce: boot };
   const service: Service = createService({
@@ -246,20 +248,23 @@ function createScriptCache(links: () => Links, metrics: Metrics): ScriptCache {
   );
 }
 
-/** The links carry the counter's commands, the messages between the script caches, and what each node bills by. */
+/** The links carry the counter's commands, the messages between the script caches, what each node bills by, and its request counts. */
 function linkOptionsOf(
-  { security, scripts, throttledLog }: Pick<ServerParts, 'security' | 'scripts' | 'throttledLog'>,
+  parts: Pick<ServerParts, 'security' | 'scripts' | 'metrics' | 'throttledLog'> & { links(): Links },
   billing: BillingExchange,
 ) {
+  const { security, scripts, links, metrics, throttledLog } = parts;
   const application: MeshOptions['application'] = {
     linkUp(peer) {
       billing.linkUp(peer);
       scripts.linkUp(peer);
+      metrics.clusterHistory.linkUp(peer, links());
     },
-    receive: (from, message) =>
-      message.kind === BILLING_MESSAGE
-        ? billing.receive(from, message)
-        : scripts.receive(from, decodeScriptMessage(message)),
+    receive(from, message) {
+      if (message.kind === BILLING_MESSAGE) billing.receive(from, message);
+      else if (message.kind === HISTORY_MESSAGE) metrics.clusterHistory.receive(from, message);
+      else scripts.receive(from, decodeScriptMessage(message));
+    },
   };
   return { machine: COUNTER_MACHINE, application, security, throttledLog, random: Math.random };
 }
@@ -328,7 +333,10 @@ function startTimers(
     setInterval(() => servers.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS),
     setInterval(checkDisk, DISK_CHECK_INTERVAL_MS),
     setInterval(() => metrics.activity.rotate(), TOP_INTERVAL_MS),
-    setInterval(() => metrics.sample(Date.now()), HISTORY_INTERVAL_MS),
+    setInterval(() => {
+      metrics.sample(Date.now());
+      metrics.clusterHistory.share(service.node.links);
+    }, HISTORY_INTERVAL_MS),
   ];
 }
 

@@ -98,7 +98,8 @@ interface RunningCommand {
  * SCAN, and runs alone. Replies are sent in command order.
  *
  * Unread replies don't pause the connection, because some clients write a whole pipeline before they read. They are
- * buffered up to MAX_OUTPUT_BYTES, and further commands wait, or are rejected if the client reads nothing. All other memory is bounded by pausing the socket.
+ * buffered up to MAX_OUTPUT_BYTES. Further commands wait, or are rejected if the client reads nothing. All other memory
+ * is bounded by pausing the socket.
  */
 export class RespConnection implements Consumer {
   reportedBytes = 0;
@@ -321,14 +322,13 @@ export class RespConnection implements Consumer {
     if (args === null) return;
     const words = args instanceof SkippedCommand ? [''] : args;
     this.#timeSlice.spend(1 + (words.length >> 2) + Math.floor((reader.consumed - before) / BYTES_PER_UNIT));
-    const name = words[0];
-    if (name === undefined) return;
-    if (this.#hasTooManyUnread()) this.#rejectUnread(name);
+    if (words.length === 0) return;
+    if (this.#hasTooManyUnread()) this.#rejectUnread(words);
     else this.#accept(args, words);
   }
 
-  #rejectUnread(name: string): void {
-    passOver(name, this.#session);
+  #rejectUnread(args: readonly string[]): void {
+    passOver(args, this.#session);
     this.#position = this.#reader.consumed;
     if (!this.#output.isRejecting) this.#options.errors.inspect(this.#session, UNPARSED, TOO_MANY_UNREAD);
     this.#output.reject();

@@ -55,9 +55,13 @@ export function abort(transaction: Transaction | null, reason = 'previous errors
   transaction.bytes = 0;
 }
 
-/** Tracks where transactions begin and end while commands are rejected unseen, so that no part of one runs by itself. */
-export function passOver(name: string, session: Session): void {
+/**
+ * Tracks where transactions begin and end while commands are rejected unseen, so that no part of one runs by itself.
+ * Nor may the commands for another database run in this one.
+ */
+export function passOver([name = '', database]: readonly string[], session: Session): void {
   const word = name.toUpperCase();
+  if (word === 'SELECT' && database !== '0') session.hasDatabase = false;
   if (word === 'MULTI') multi([], session);
   if (word === 'EXEC' || word === 'DISCARD') session.transaction = null;
   abort(session.transaction);

@@ -13,6 +13,7 @@ import type { AppliedReply, Decided, Execute, Request, Result } from '../api/exe
 import { type Outcome, outcomeOf, outcomeOfReply } from '../api/outcome.ts';
 import { COUNTER_OVERLOADED, lacksKey } from '../api/reasons.ts';
 import { Activity } from './activity.ts';
+import { ClusterHistory } from './cluster-history.ts';
 import { causeOfFailure, type FailureCause, RecentFailures } from './failures.ts';
 import { ActivityHistory } from './history.ts';
 import { type OnThreshold, PolicyMetrics } from './policy-metrics.ts';
@@ -114,6 +115,7 @@ export interface BackupStats {
 export class Metrics {
   readonly activity = new Activity();
   readonly history = new ActivityHistory();
+  readonly clusterHistory = new ClusterHistory(this.history);
   readonly policies = new PolicyMetrics();
   readonly rejections = new Rejections();
   readonly http = new ProtocolMetrics(this.activity, this.policies, this.rejections);

@@ -5,6 +5,7 @@
 import type { Agent } from 'node:http';
 import {
   DEFAULT_TOP,
+  HISTORY_INTERVAL_MS,
   MAX_DASHBOARD_RESPONSE_BYTES,
   QUERY_ROUND_TRIPS,
   sharesOf,
@@ -18,7 +19,7 @@ import { HttpProblem } from '../errors.ts';
 import type { Parameter } from '../query.ts';
 import { fileResponse, type Headers, type HttpResponse } from '../response.ts';
 import { type App, type Call, perApp, type Route } from '../route.ts';
-import { historyOf, type TopReport } from './activity.ts';
+import type { TopReport } from './activity.ts';
 import { DASHBOARD_FILES, dashboardFile } from './dashboard-files.ts';
 import { LIST_PARAMETERS, PREFIX, serveList } from './lists.ts';
 import { statusOf } from './status.ts';
@@ -32,7 +33,7 @@ export const DASHBOARD_TOP = 5;
 
 /** The only paths that a node queries on another's behalf. Its connections are trusted with more, such as `/peer/`. */
 const RELAYED_PATH =
-  /^\/(?:status|status\/history|top|(?:counters|dashboard\/rejections)\?.*|counter\/[\w%.!~*'()-]+\/details|dashboard\/rejections\/[\w%.!~*'()-]+)$/;
+  /^\/(?:status|top|(?:counters|dashboard\/rejections)\?.*|counter\/[\w%.!~*'()-]+\/details|dashboard\/rejections\/[\w%.!~*'()-]+)$/;
 
 /** Allows only same-origin resources, and forbids framing. */
 const SECURITY: Headers = {
@@ -100,8 +101,7 @@ export const dashboardRoutes: readonly Route[] = [
     summary: 'Get the recent request counts of all nodes',
     permission: 'token',
     docs: 'unlisted',
-    handle: async (call) =>
-      onlyJson({ own: historyOf(call.app.metrics), others: await queryPeers(call, '/status/history') }),
+    handle: ({ app }) => onlyJson({ intervalMs: HISTORY_INTERVAL_MS, nodes: app.metrics.clusterHistory.all }),
   },
   {
     method: 'GET',

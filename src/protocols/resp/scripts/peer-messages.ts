@@ -20,7 +20,10 @@ export type ScriptMessage = { readonly request: number } & (
   | { readonly type: 'scriptReply'; readonly source: string | null }
 );
 
-/** The position of each type is its `kind` on the wire. */
+/** The `kind` of their application messages. */
+const SCRIPT_MESSAGE = 0;
+
+/** A payload starts with the position of its type. */
 const TYPES = ['storeScript', 'fetchScript', 'flushScripts', 'scriptReply'] as const;
 
 const SHA_LENGTH = 40;
@@ -33,6 +36,7 @@ export function encodeScriptMessage(message: ScriptMessage): ApplicationMessage 
     to.natural(source.length);
     to.characters(source);
   };
+  to.natural(TYPES.indexOf(message.type));
   to.natural(message.request);
   if (message.type === 'storeScript') {
     encodeSource(message.source);
@@ -40,13 +44,14 @@ export function encodeScriptMessage(message: ScriptMessage): ApplicationMessage 
     to.natural(message.isReferenced ? 1 : 0);
   } else if (message.type === 'fetchScript') to.characters(message.sha);
   else if (message.type === 'scriptReply') to.optional(message.source, encodeSource);
-  return { kind: TYPES.indexOf(message.type), payload: to.copied() };
+  return { kind: SCRIPT_MESSAGE, payload: to.copied() };
 }
 
 /** Throws a MalformedError. */
 export function decodeScriptMessage({ kind, payload }: ApplicationMessage): ScriptMessage {
+  if (kind !== SCRIPT_MESSAGE) throw new MalformedError('application message', 'a known kind', kind);
   const from = new ByteReader(payload);
-  const message = decode(kind, from);
+  const message = decode(from.natural('script message'), from);
   if (!from.isAtEnd) throw new MalformedError(message.type, `${from.position} bytes`, payload.length);
   return message;
 }

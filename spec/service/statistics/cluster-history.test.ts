@@ -1,0 +1,86 @@
+import test from 'ava';
+import { mergeHistories } from '../../../dashboard/history.ts';
+import { MalformedError } from '../../../src/base/bytes.ts';
+import { HISTORY_INTERVAL_MS } from '../../../src/base/limits.ts';
+import {
+  ClusterHistory,
+  HISTORY_MESSAGE,
+  type HistoryPeers,
+} from '../../../src/service/statistics/cluster-history.ts';
+import { ActivityHistory, HISTORY_MS } from '../../../src/service/statistics/history.ts';
+
+const NONE = { counted: 0, pending: 0, rejected: 0, failed: 0, reads: 0, decided: 0, decidedSeconds: 0 };
+
+/** Three nodes that share 30 writes per second among those that are running. Their clocks are minutes apart. */
+function cluster() {
+  const clock = { now: 0, offset: 0 };
+  const nodes = new Map<string, { own: ActivityHistory; shared: ClusterHistory; counted: number }>();
+  const peersOf = (id: string): HistoryPeers => ({
+    alive: () => new Set([...nodes.keys()].filter((other) => other !== id)),
+    sendApplicationMessage: (to, message) => nodes.get(to)?.shared.receive(id, message),
+  });
+  const start = (id: string) => {
+    const own = new ActivityHistory();
+    nodes.set(id, { own, shared: new ClusterHistory(own, () => clock.now), counted: 0 });
+    for (const [other, { shared }] of nodes) if (other !== id) shared.linkUp(id, peersOf(other));
+  };
+  const run = (intervals: number) => {
+    for (let left = intervals; left > 0; left -= 1) {
+      clock.now += HISTORY_INTERVAL_MS;
+      for (const [id, node] of nodes) {
+        node.counted += 60 / nodes.size;
+        node.own.add(clock.now + clock.offset + 60_000 * id.charCodeAt(0), {
+          ...NONE,
+          counted: node.counted,
+        });
+        node.shared.share(peersOf(id));
+      }
+    }
+  };
+  const chartAt = (id: string) =>
+    mergeHistories(
+      { intervalMs: HISTORY_INTERVAL_MS, nodes: nodes.get(id)?.shared.all ?? [] },
+      clock.now,
+    ).map(({ counted }) => counted);
+  for (const id of 'abc') start(id);
+  return { clock, nodes, start, run, chartAt };
+}
+
+test('the chart keeps the traffic of a node that is down, and of one that has restarted', (t) => {
+  const { nodes, start, run, chartAt } = cluster();
+  run(3);
+  nodes.delete('c');
+  run(3);
+  t.deepEqual(chartAt('a'), Array(5).fill(30));
+  start('a');
+  run(1);
+  start('c');
+  run(2);
+  for (const id of 'abc') t.deepEqual(chartAt(id), Array(8).fill(30), id);
+});
+
+test('a node that is gone is forgotten, and the others keep a bounded number of samples', (t) => {
+  const { nodes, run } = cluster();
+  run(1);
+  nodes.delete('c');
+  run(HISTORY_MS / HISTORY_INTERVAL_MS + 2);
+  t.deepEqual(
+    nodes.get('a')?.shared.all.map(({ samples }) => samples.length),
+    [300, 300],
+  );
+});
+
+test('after the clocks are set back, the chart shows the new samples', (t) => {
+  const { clock, run, chartAt } = cluster();
+  run(3);
+  clock.offset = -3_600_000;
+  run(2);
+  t.deepEqual(chartAt('a'), [30]);
+});
+
+test('a message that is not a history is malformed', (t) => {
+  const message = { kind: HISTORY_MESSAGE, payload: Buffer.from('{"about":"sender"}') };
+  t.throws(() => new ClusterHistory(new ActivityHistory()).receive('a', message), {
+    instanceOf: MalformedError,
+  });
+});

@@ -1,0 +1,111 @@
+/**
+ * The request counts of the other nodes, which each one sends after every interval. A node's own history ends with its
+ * process, and a chart without it would make the traffic that moves to the other nodes look like a spike.
+ */
+import { z } from 'zod';
+import { HISTORY_INTERVAL_MS } from '../../base/limits.ts';
+import type { ApplicationMessage } from '../../consensus/cluster/messages.ts';
+import { parseJson } from '../../consensus/codec/configuration.ts';
+import type { NodeId } from '../../consensus/paxos/ballot.ts';
+import { type ActivityHistory, HISTORY_MS, type Sample } from './history.ts';
+
+/** The `kind` of its application messages. */
+export const HISTORY_MESSAGE = 1;
+
+const MAX_SAMPLES = HISTORY_MS / HISTORY_INTERVAL_MS;
+const [SENDER, RECEIVER] = ['sender', 'receiver'];
+
+const count = z.number().nonnegative();
+const messageSchema = z.object({
+  /** SENDER, RECEIVER, or the ID of a third node. */
+  about: z.string(),
+  ageMs: count,
+  samples: z
+    .array(
+      z.object({
+        time: z.number(),
+        counted: count,
+        pending: count,
+        rejected: count,
+        failed: count,
+        reads: count,
+        latencyMs: count.nullable(),
+      }),
+    )
+    .max(MAX_SAMPLES),
+});
+
+/** The samples of one node, oldest first. Their times are by its own clock, so `ageMs` says how long ago the last one ended. */
+export interface NodeHistory {
+  readonly ageMs: number;
+  readonly samples: readonly Sample[];
+}
+
+export interface HistoryPeers {
+  /** The nodes that this one can reach. */
+  alive(): ReadonlySet<NodeId>;
+  sendApplicationMessage(to: NodeId, message: ApplicationMessage): void;
+}
+
+export class ClusterHistory {
+  readonly #own: ActivityHistory;
+  readonly #clock: () => number;
+  /** By node. RECEIVER has this node's own, including those from before its restart. `endedAt` is by `#clock`. */
+  readonly #nodes = new Map<string, { readonly endedAt: number; readonly samples: readonly Sample[] }>();
+
+  constructor(own: ActivityHistory, clock = () => performance.now()) {
+    this.#own = own;
+    this.#clock = clock;
+  }
+
+  /** One for each node that has had an interval within HISTORY_MS. */
+  get all(): NodeHistory[] {
+    return [...this.#nodes.keys()].flatMap((node) => this.#historyOf(node) ?? []);
+  }
+
+  /** Call this after each interval of the node's own history. */
+  share(peers: HistoryPeers): void {
+    const latest = { ageMs: 0, samples: this.#own.samples.slice(-1) };
+    this.#merge(RECEIVER, latest);
+    for (const [node, { endedAt }] of this.#nodes)
+      if (this.#clock() - endedAt > HISTORY_MS) this.#nodes.delete(node);
+    const message = encode(SENDER, latest);
+    for (const peer of peers.alive()) peers.sendApplicationMessage(peer, message);
+  }
+
+  /** Sends a peer what it may have missed or lost, unless another node will. */
+  linkUp(peer: NodeId, peers: HistoryPeers): void {
+    const alive = peers.alive();
+    for (const node of this.#nodes.keys()) {
+      if (node !== peer && alive.has(node)) continue;
+      const about = node === RECEIVER ? SENDER : node === peer ? RECEIVER : node;
+      peers.sendApplicationMessage(peer, encode(about, this.#historyOf(node) as NodeHistory));
+    }
+  }
+
+  /** Throws a MalformedError. */
+  receive(from: NodeId, { payload }: ApplicationMessage): void {
+    const { about, ...history } = parseJson(messageSchema, 'history', payload.toString());
+    this.#merge(about === SENDER ? from : about, history);
+  }
+
+  #historyOf(node: string): NodeHistory | undefined {
+    const known = this.#nodes.get(node);
+    return known && { ageMs: this.#clock() - known.endedAt, samples: known.samples };
+  }
+
+  #merge(node: string, { ageMs, samples }: NodeHistory): void {
+    const known = this.#nodes.get(node) ?? { endedAt: -Infinity, samples: [] };
+    const endedAt = this.#clock() - ageMs;
+    const latest = endedAt > known.endedAt ? (samples.at(-1)?.time ?? Infinity) : Infinity;
+    // The node's clock may have been set back.
+    const kept = known.samples.filter(({ time }) => time <= latest);
+    const byTime = new Map([...kept, ...samples].map((sample) => [sample.time, sample]));
+    const merged = [...byTime.values()].sort((a, b) => a.time - b.time).slice(-MAX_SAMPLES);
+    this.#nodes.set(node, { endedAt: Math.max(known.endedAt, endedAt), samples: merged });
+  }
+}
+
+function encode(about: string, history: NodeHistory): ApplicationMessage {
+  return { kind: HISTORY_MESSAGE, payload: Buffer.from(JSON.stringify({ about, ...history })) };
+}
