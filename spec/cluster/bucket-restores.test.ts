@@ -1,6 +1,8 @@
 /** The commands that read backups, on a bucket that follows Amazon's documentation. */
 import test, { type ExecutionContext } from 'ava';
+import { pathOf } from '../../src/service/backup/archive/archive.ts';
 import { openArchive } from '../../src/service/backup/archive/open.ts';
+import { prune } from '../../src/service/backup/archive/prune.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { idOf } from '../consensus/store/samples.ts';
 import { exported } from '../protocols/http/harness.ts';
@@ -106,6 +108,7 @@ s3Test(
     for (const path of pruned) await remove(bucket, path);
     const current = { to: timeOf(9), damage: null, hidden: 0 };
     t.like(await listed(bucket), { code: 0, chains: [{ to: timeOf(4), hidden: 4 }, current] });
+    await overwrite(bucket, pathOf({ store: A, start: 1_000 }, 0));
     t.is(await restored(bucket, '--at', timeOf(4)), 4);
 
     await bucket.expire(pruned[2] as string);
@@ -182,3 +185,37 @@ s3Test('a file in Glacier blocks only the backups that need it, and the error na
   t.true(bucket.archived.isSupersetOf(new Set(other)));
   t.regex(`${await restored(bucket)}`, new RegExp(`${inGlacier(full)}.*\\nNo earlier time`));
 });
+
+s3Test(
+  'pruning passes over a folder in Glacier, and over a delete that Google has already carried out',
+  async (t) => {
+    const bucket = await StrictBucket.start(t, store);
+    bucket.isGoogle = true;
+    const archived = await write(bucket, B, [1, 2, 3, 4]);
+    for (const path of archived) bucket.archived.add(path);
+    const kept = [];
+    await write(bucket, A, [1, 2]);
+    for (const second of [5, 6]) kept.push(...(await write(bucket, A, [second])));
+    // The first delete succeeds, but its response is lost.
+    let isFirst = true;
+    bucket.intercept = ({ method }) => {
+      if (method !== 'DELETE' || !isFirst) return undefined;
+      isFirst = false;
+      return 'lost';
+    };
+    const archive = await openArchive(bucket.location);
+    t.teardown(() => archive.close());
+    await prune(
+      archive,
+      { store: A, cluster: [A, B], members: [A], before: 9_000 },
+      new AbortController().signal,
+    );
+    const { Contents = [] } = await bucket.admin.listObjectsV2({ Bucket: bucket.name });
+    t.deepEqual(
+      Contents.map(({ Key }) => Key),
+      [...kept, ...archived],
+    );
+    t.is(bucket.calls.filter(({ method }) => method === 'DELETE').length, 3);
+    t.is(bucket.calls.filter(({ action }) => action === 's3:GetObject').length, 2);
+  },
+);

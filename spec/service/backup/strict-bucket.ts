@@ -71,8 +71,8 @@ export class StrictBucket {
   lifecycle: string | null = null;
   /** The keys that are in Glacier. */
   readonly archived = new Set<string>();
-  /** Responds in place of the store, or with 'cut' breaks off the store's response halfway. */
-  intercept: (call: Call) => Reply | 'cut' | undefined = () => undefined;
+  /** Responds in place of the store, or breaks off the store's response: 'cut' halfway, and 'lost' before it begins. */
+  intercept: (call: Call) => Reply | 'cut' | 'lost' | undefined = () => undefined;
   readonly calls: Call[] = [];
   readonly name = `strict-${buckets++}`;
   readonly location = `s3://${this.name}`;
@@ -148,10 +148,11 @@ export class StrictBucket {
     this.calls.push(call);
     const fault = this.intercept(call);
     const reply =
-      (fault === 'cut' ? undefined : fault) ??
+      (typeof fault === 'string' ? undefined : fault) ??
       this.#denial(call) ??
       (await this.#ruling(call)) ??
       (await this.#forward(call, pathname + search));
+    if (fault === 'lost') return void response.destroy();
     const body = Buffer.from(reply.body);
     const { 'transfer-encoding': _, ...kept } = reply.headers ?? {};
     response.writeHead(reply.status, { ...kept, 'content-length': body.length });

@@ -129,12 +129,14 @@ function byNames(chain: Chain): Verdict {
  * leftovers, and no sign of damage.
  */
 function withoutLeftovers(chain: Chain): Chain[] {
-  const files = hasFullFile(chain) ? chain.files : chain.files.filter(({ hidden }) => hidden !== 'deleted');
+  // A stray file that sorts before the full one must not pass for its loss.
+  const own = { ...chain, files: chain.files.filter(({ time }) => time >= chain.start) };
+  const files = hasFullFile(own) ? own.files : own.files.filter(({ hidden }) => hidden !== 'deleted');
   return files.length === 0 ? [] : [{ ...chain, files }];
 }
 
 /** Two files of each chain are enough to tell its cluster, even if thousands are in Glacier. */
-function endsOf(chain: Chain): Chain {
+export function endsOf(chain: Chain): Chain {
   return { ...chain, files: chain.files.filter((_, at, { length }) => at === 0 || at === length - 1) };
 }
 

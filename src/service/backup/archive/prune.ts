@@ -1,4 +1,5 @@
 import { type Archive, type Chain, chainsOf, hasFullFile, lastOf, storesIn } from './archive.ts';
+import { endsOf } from './catalog.ts';
 import { foundersIn } from './chain.ts';
 
 /** A node always keeps this many of its own chains, however old they are. */
@@ -37,6 +38,7 @@ export async function prune(archive: Archive, pruning: Pruning, signal: AbortSig
   for (const other of await storesIn(archive)) {
     if (other === store || members.includes(other)) continue;
     const chains = await chainsOf(archive, other);
-    if ((await foundersIn(archive, chains)).some((id) => cluster.includes(id))) await deleteExpired(chains);
+    const founders = await foundersIn(archive, chains.map(endsOf));
+    if (founders.some((id) => cluster.includes(id))) await deleteExpired(chains);
   }
 }
