@@ -1,11 +1,19 @@
+import { readFile } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { exportCounters } from '../../../src/app/cli/export.ts';
 import { importCounters } from '../../../src/app/cli/import.ts';
-import { latestOf, restoreCluster } from '../../../src/app/cli/restore.ts';
+import { restoreCluster } from '../../../src/app/cli/restore.ts';
 import { DEFAULT_TARGETS } from '../../../src/app/cli/targets.ts';
-import { BackupParser } from '../../../src/service/backup/file.ts';
+import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
+import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
+import { INITIAL_SHARED_STATE, type StoreWrite } from '../../../src/consensus/store/store.ts';
+import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { cut, heal, type Machine, machines } from '../../consensus/membership/machines.ts';
+import { chosen, counterWrite, idOf, nothing, persist, writeOf } from '../../consensus/store/samples.ts';
+import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { backupOf, fileWith } from './backups.ts';
+import { quorate } from './quorate.ts';
 
 /** The commands run in this process, so the tests are serial and share the console. */
 let printed: string[] = [];
@@ -127,11 +135,11 @@ test.serial('a backup beats a stale survivor that was exported later, in either 
   cut(c, a, b);
   await a.says('/readyz', /2 of 3/);
   await a.ask('/counter/a?max=99', '20');
-  const [newer, survivor] = [await fileWith(t, ''), await fileWith(t, '')];
+  const [newer, stale] = [await fileWith(t, ''), await fileWith(t, '')];
   await exportCounters({ node: [a.address], output: newer });
-  await exportCounters({ node: [c.address], output: survivor, local: true });
-  t.regex(await restore([survivor, newer], [d]), /is not used, so the increments that only its node has/);
-  await restore([newer, survivor], [e]);
+  await exportCounters({ node: [c.address], output: stale, local: true });
+  t.regex(await restore([stale, newer], [d]), /Each counter comes from the one that has it latest/);
+  await restore([newer, stale], [e]);
   for (const node of [d, e]) t.is(await node.ask('/counter/a/consistent_value'), '200 25');
 
   const later = await fileWith(t, '');
@@ -151,36 +159,52 @@ test.serial('a file from a node that was catching up is restored and imported wi
   t.regex(printed.join('\n'), warning);
 });
 
-const fileAt = (path: string, position: string, more = {}) => ({
-  path,
-  summary: { ...new BackupParser().summary, cluster: ['x', 'y'], position, ...more },
+/** The export of a stopped node of the cluster of a, b and c, which has made these writes. */
+async function survivor(t: ExecutionContext, ...writes: readonly Partial<StoreWrite>[]) {
+  const [data, output] = [await temporaryDirectory(t), await fileWith(t, '')];
+  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory: data, durability: 'process' });
+  const addresses = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
+  const stores = Object.fromEntries(addresses.map((address, at) => [address, [`founder-${at}`]]));
+  const membership = { ...firstMembership(store.identity, '10.0.0.1', addresses), stores };
+  for (const write of [{ membership }, ...writes]) await persist(store, { ...nothing, ...write });
+  await store.close();
+  printed = [];
+  await exportCounters({ node: DEFAULT_TARGETS, data, output });
+  const code = process.exitCode ?? 0;
+  process.exitCode = 0;
+  return { data, output, code, said: printed.join('\n') };
+}
+
+const at = (slot: number) => ({ shared: { ...INITIAL_SHARED_STATE, commitPoint: idOf(slot) } });
+
+test.serial('a node that was killed during its first copy says that its export is incomplete', async (t) => {
+  const [node] = await machines(t, 0);
+  const { data, output, code, said } = await survivor(t, writeOf(counterWrite('x', chosen(1))));
+  t.is(code, 5);
+  t.regex(said, /had not yet copied all counters.*The export is incomplete/s);
+  t.regex(await readFile(output, 'utf8'), /^[^\n]*"partial":true/);
+  t.regex((await quorate('check', basename(data), '--data', dirname(data))).output, /intact, but incomplete/);
+  t.regex(await restore([output], [node]), /Warning: .* is incomplete/);
 });
 
-test('at the same position, a local export wins, because it has pending writes too', (t) => {
-  const files = [
-    fileAt('backup', 'a1'),
-    fileAt('survivor', 'a1', { consistency: 'local', cluster: ['y', 'z'] }),
+test.serial('a restore takes each counter from the survivor that has it latest', async (t) => {
+  const [node] = await machines(t, 0);
+  const open = (slot: number) => ({ ...chosen(slot), chosen: null });
+  const survivors = [
+    await survivor(t, writeOf(counterWrite('x', chosen(3)), counterWrite('y', chosen(2))), at(3)),
+    await survivor(t, writeOf(counterWrite('x', chosen(1)), counterWrite('y', open(4))), at(2)),
+    await survivor(t, writeOf(counterWrite('z', chosen(5)))),
   ];
-  for (const order of [files, files.toReversed()]) t.is(latestOf(order).path, 'survivor');
-});
-
-test('at the same position, a complete backup wins over an incomplete local export', (t) => {
-  const files = [fileAt('backup', 'a1'), fileAt('survivor', 'a1', { consistency: 'local', incomplete: 1 })];
-  for (const order of [files, files.toReversed()]) t.is(latestOf(order).path, 'backup');
-});
-
-test('at the same position, the export of an intact node wins over that of a damaged one', (t) => {
-  const files = [
-    fileAt('damaged', 'a1', { consistency: 'local', damaged: 1 }),
-    fileAt('intact', 'a1', { consistency: 'local' }),
-  ];
-  for (const order of [files, files.toReversed()]) t.is(latestOf(order).path, 'intact');
-});
-
-test('the operator must choose if a file is from 1.x, or the latest is from a damaged node', (t) => {
-  const [old, damaged] = [fileAt('old', '', { cluster: [] }), fileAt('damaged', 'a2', { damaged: 1 })];
-  t.throws(() => latestOf([old, fileAt('new', 'a1')]), { message: /old does not say which cluster/ });
-  t.throws(() => latestOf([damaged, fileAt('backup', 'a1')]), { message: /damaged is the latest, but/ });
-  t.is(latestOf([damaged, fileAt('backup', 'a3')]).path, 'backup');
-  for (const one of [old, damaged]) t.is(latestOf([one]), one);
+  t.deepEqual(
+    survivors.map(({ code }) => code),
+    [0, 0, 5],
+  );
+  const files = survivors.map(({ output }) => output);
+  t.notRegex(await restore(files, [node]), /Warning/);
+  for (const [name, value] of Object.entries({ x: 3, y: 4, z: 5 }))
+    t.is(await node.ask(`/counter/${name}/consistent_value`), `200 ${value}`);
+  t.regex(await restore(files.toReversed(), [node]), /already been restored/);
+  await t.throwsAsync(restore([...files, await fileWith(t, BACKUP)], [node]), {
+    message: /does not say which cluster it is from/,
+  });
 });

@@ -10,7 +10,7 @@ import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
 import { ID_LENGTH } from '../../../src/consensus/register/recent-entries.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
-import { entryKey } from '../../../src/consensus/store/store.ts';
+import { entryKey, INITIAL_SHARED_STATE } from '../../../src/consensus/store/store.ts';
 import { encodeContent } from '../../../src/counter/entries/entry.ts';
 import { rejectedHold } from '../../../src/counter/holds/holds.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
@@ -24,7 +24,7 @@ async function killed(t: ExecutionContext) {
   const running = join(data, 'running');
   const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory: running, durability: 'disk' });
   const membership = firstMembership(store.identity, '10.0.0.1', ['10.0.0.1', '10.0.0.2']);
-  await persist(store, { ...writeOf(), membership });
+  await persist(store, { ...writeOf(), membership, shared: { ...INITIAL_SHARED_STATE, commitPoint: idOf(1) } });
   await persist(store, writeOf(counterWrite('a', chosen(1)), counterWrite('b', chosen(1))));
   await persist(store, allPendingOf({ counter: 'c', pending: pending(1) }));
   // Copy in a child process, because closing the manifest here would drop this process's lock on it.

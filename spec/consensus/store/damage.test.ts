@@ -9,6 +9,7 @@ import { encodedState } from '../../../src/consensus/register/vote.ts';
 import { verifyDataFile } from '../../../src/consensus/store/data-file.ts';
 import { CorruptStoreError, StoreError } from '../../../src/consensus/store/errors.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
+import { Manifest } from '../../../src/consensus/store/manifest.ts';
 import { checkStore } from '../../../src/consensus/store/offline.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { slowTest } from '../../extent.ts';
@@ -251,9 +252,9 @@ const manifests: Record<string, { readonly edit: string; readonly message: RegEx
     edit: 'DELETE FROM store',
     message: /quorate\.sqlite: not a valid Quorate manifest/,
   },
-  'from another store': {
+  edited: {
     edit: `UPDATE store SET identification = json_set(identification, '$.identity', '${OTHER}')`,
-    message: new RegExp(`quorate.mdb: expected store ${OTHER} \\(from quorate.sqlite\\), found [0-9a-f-]+$`),
+    message: /quorate\.sqlite: not a valid Quorate manifest: its checksum does not match/,
   },
 };
 
@@ -283,6 +284,17 @@ for (const [what, { edit: statements, message }] of Object.entries(manifests)) {
   });
 }
 
+test('the manifest of another store is rejected', async (t) => {
+  const { directory } = await copy(t);
+  const manifest = new Manifest(directory);
+  await manifest.write({ identity: OTHER, state: 'ready', incarnation: 1, rejection: null });
+  manifest.release();
+  t.regex(
+    await openError(t, directory),
+    new RegExp(`quorate.mdb: expected store ${OTHER} \\(from quorate.sqlite\\), found [0-9a-f-]+$`),
+  );
+});
+
 for (const [format, remedy] of [
   [16, /is from Quorate 1\.x, and was left unchanged\. To keep its data, run `quorate export`/],
   [99, /store format 99, .* Start this node with the newer release/],
@@ -311,7 +323,7 @@ test('a manifest that is truncated or not a database is rejected', async (t) => 
   const file = join(directory, 'quorate.sqlite');
   const content = await readFile(file);
   await writeFile(file, garbage(10_000));
-  t.is(await openError(t, directory), `${file}: not a valid Quorate manifest`);
+  t.is(await openError(t, directory), `${file}: not a valid Quorate manifest: file is not a database`);
   await writeFile(file, content.subarray(0, PAGE));
   t.regex(await openError(t, directory), /quorate\.sqlite: /);
 });
@@ -327,8 +339,9 @@ test('a data file without its manifest is rejected on every attempt', async (t) 
 
 test('an interrupted store creation starts over', async (t) => {
   const { directory, file } = await copy(t);
-  const changes = `'$.identity', '${OTHER}', '$.state', 'creating', '$.incarnation', 0`;
-  edit(directory, `UPDATE store SET identification = json_set(identification, ${changes})`);
+  const manifest = new Manifest(directory);
+  await manifest.write({ identity: OTHER, state: 'creating', incarnation: 0, rejection: null });
+  manifest.release();
   await writeFile(file, garbage(10_000));
   for (const name of ['journal-0', 'journal-1']) await rm(join(directory, name));
   const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });

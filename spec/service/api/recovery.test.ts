@@ -59,7 +59,7 @@ function purgeAt({ cluster }: ApiCluster, time: number): void {
 function backupIn(snapshot: Snapshot, self: string | null = null): string[] {
   const { records } = backupOf(snapshot, { self, now: 0, isSynchronized: true });
   return [...records].flatMap((one) => {
-    if (one === null || one.name === 'first') return [];
+    if (one === null || 'removed' in one || one.name === 'first') return [];
     return isEntry(one)
       ? `${one.name} ${one.hold?.status}`
       : `${one.name}=${one.value}${one.holds ? ' held' : ''}`;

@@ -8,6 +8,7 @@ import { COUNTER_MACHINE, counterVote } from '../../../src/counter/machine.ts';
 import type { CounterTypes } from '../../../src/counter/state/state.ts';
 import { type CounterState, withEntries } from '../../../src/counter/state/state.ts';
 import { backupOf, type ExportOptions } from '../../../src/service/backup/export.ts';
+import { isNoteOnly, type Note } from '../../../src/service/backup/notes.ts';
 import { type CounterRecord, isEntry } from '../../../src/service/backup/records.ts';
 import { MemoryDisk, snapshotOf } from '../../consensus/store/memory-store.ts';
 import { BALLOT, idOf, pending, state, vote } from '../../consensus/store/samples.ts';
@@ -24,7 +25,9 @@ function exportOf(
   const all = [];
   let next = records.next();
   for (; next.done !== true; next = records.next()) if (next.value !== null) all.push(next.value);
-  const counters = all.filter((record): record is CounterRecord => !isEntry(record));
+  const counters = all
+    .filter((record): record is CounterRecord & Note => !isEntry(record) && !isNoteOnly(record))
+    .map(({ asOf: _, ...record }) => record);
   return { counters, entries: all.filter(isEntry), incomplete: next.value };
 }
 

@@ -181,6 +181,7 @@ function report({ directory, lastWritten, contents, ...checked }: Checked, advic
     directory,
     damages: checked.damages.map(explain),
     moreDamages: checked.moreDamages,
+    partial: contents?.isPartial ?? null,
     torn: checked.torn && explain(checked.torn),
     stale: checked.stale,
     format: contents?.format ?? null,
@@ -197,12 +198,14 @@ function report({ directory, lastWritten, contents, ...checked }: Checked, advic
   };
 }
 
+const PARTIAL = ', but incomplete: the node stopped before it had copied all counters from the others';
+
 function formatResult(checked: Checked, advice: Advice): string {
   const { directory, damages, moreDamages, isOnlyMarked } = checked;
   const more = moreDamages === 0 ? [] : [`  and ${moreDamages} more`];
   const verdict =
     damages.length === 0
-      ? [`The data in ${directory} is intact.`]
+      ? [`The data in ${directory} is intact${checked.contents?.isPartial ? PARTIAL : ''}.`]
       : [
           `The data in ${directory} is ${isOnlyMarked ? 'marked as ' : ''}damaged:`,
           ...damages.map((damage) => `  ${explain(damage)}`),
@@ -244,7 +247,7 @@ function formatDetails({ lastWritten, contents }: Checked): string {
     ['node', membership ? `${membership.address}, id ${membership.self}` : undefined],
     ['cluster', membership === null ? 'none yet' : membership && votersOf(membership).join(', ')],
     ['last written', lastWritten?.toISOString()],
-    ['format', contents?.format.toString()],
+    ['format', contents?.format?.toString()],
   ];
   return known.flatMap(([name, value]) => (value === undefined ? [] : [name.padEnd(21) + value])).join('\n');
 }

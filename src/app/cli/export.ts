@@ -51,8 +51,8 @@ export async function exportCounters(options: ExportFlags): Promise<void> {
     unreachable,
     stale = [],
   } = await (data === undefined ? fromNode(options) : fromDirectory(data, output));
-  const { counters, entries, incomplete, damaged } = summary;
-  const damage = damaged > 0 && { damaged, stale };
+  const { counters, entries, incomplete, damaged, partial } = summary;
+  const damage = { ...(damaged > 0 && { damaged, stale }), ...(partial && { partial }) };
   if (options.json && output !== undefined)
     console.log(JSON.stringify({ counters, entries, incomplete, output, unreachable, ...damage }));
   console.error(`Exported ${formatRecords(summary)}.`);
@@ -66,10 +66,12 @@ export async function exportCounters(options: ExportFlags): Promise<void> {
     console.error(
       `The export may be missing increments still pending (status 202) on ${unreachable.join(', ')}.`,
     );
-  if (damaged === 0) return;
-  console.error(formatStale(stale));
+  if (damaged === 0 && !partial) return;
   console.error(
-    'The export is incomplete. It has all that was readable, so compare it with your latest backup.',
+    damaged > 0 ? formatStale(stale) : 'The node had not yet copied all counters from the others.',
+  );
+  console.error(
+    'The export is incomplete. It has all that was readable, so give `quorate restore` the other exports and your latest backup too.',
   );
   process.exitCode = EXIT_CODES.damaged;
 }
@@ -213,7 +215,14 @@ async function fromDirectory(directory: string, output: string | undefined): Pro
     if (membership?.backup !== undefined && !membership.isRestored && damaged === 0)
       throw new Error(`${directory} has only a part of a backup, because its restore did not finish`);
     const cluster = foundersOf(membership);
-    const backup = backupOf(snapshot, { cluster, self, now: Date.now(), isSynchronized: false, stale });
+    const backup = backupOf(snapshot, {
+      cluster,
+      self,
+      now: Date.now(),
+      isSynchronized: false,
+      stale,
+      isDamaged: damaged > 0,
+    });
     const provenance = { consistency: 'local', source: directory, damaged: () => damaged } as const;
     const file = writeBackup(provenance, backup, () => setImmediate());
     return { source: directory, summary: await save(file, output), unreachable: [], stale: stale.names };

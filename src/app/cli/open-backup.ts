@@ -15,6 +15,7 @@ import { mergedChain } from '../../service/backup/archive/chain.ts';
 import { openToRestore } from '../../service/backup/archive/open.ts';
 import type { OnInvalid } from '../../service/backup/convert.ts';
 import { BackupParser, InvalidBackup } from '../../service/backup/file.ts';
+import type { Copy } from '../../service/backup/merge.ts';
 import { type BackupRecord, isEntry } from '../../service/backup/records.ts';
 import { bucketIn } from '../../service/settings.ts';
 import { chooseCluster, type Moment, parseMoment } from './archives.ts';
@@ -41,6 +42,8 @@ export interface OpenBackup {
   records(onInvalid?: OnInvalid): AsyncIterableIterator<BackupRecord>;
 }
 
+export type OpenCopy = OpenBackup & Copy;
+
 /** Called for each selected record while the backup is verified. */
 type OnRecord = (record: BackupRecord) => void;
 type Chunks = AsyncIterable<Buffer>;
@@ -57,7 +60,7 @@ export async function openVerified(
   files: AsyncDisposableStack,
   selection: BackupSelection = {},
   onRecord: OnRecord = () => {},
-): Promise<OpenBackup> {
+): Promise<OpenCopy> {
   const isArchive = bucketIn(path) !== null || (await stat(path).catch(() => null))?.isDirectory() === true;
   const name = path === '-' ? 'stdin' : path;
   const filter = new Filter(selection, onRecord);
@@ -65,7 +68,8 @@ export async function openVerified(
     const opened = await (isArchive ? openMoment : openFile)(path, files, filter, selection);
     filter.expectCounters(opened.summary, opened.moment);
     const records = (onInvalid?: OnInvalid) => filter.records(opened.chunks(), onInvalid);
-    return { path: name, ...opened, records };
+    const rows = (onInvalid?: OnInvalid) => new BackupParser(onInvalid).rows(opened.chunks());
+    return { path: name, ...opened, records, rows };
   } catch (error) {
     const reason = explain(error);
     // The errors of a bucket already start with its name.
@@ -79,6 +83,10 @@ export async function openVerified(
 export function warnOfGaps({ path, summary }: OpenBackup): void {
   if (summary.damaged > 0)
     console.error(`Warning: ${path} is from a damaged node, and lacks what could not be read.`);
+  else if (summary.partial)
+    console.error(
+      `Warning: ${path} is incomplete, because its node had not yet copied all counters from the others.`,
+    );
   if (summary.unreachable.length > 0)
     console.error(
       `Warning: ${summary.unreachable.join(', ')} could not be reached for the backup in ${path}, so it lacks any increments that were pending there (status 202).`,

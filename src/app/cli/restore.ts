@@ -9,7 +9,8 @@ import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
 import { sendBackup } from './import.ts';
 import { expectUnclaimed, OneCluster } from './members.ts';
-import { type OpenBackup, openVerified, printAge, timeOf, warnOfGaps } from './open-backup.ts';
+import { printAge, timeOf, warnOfGaps } from './open-backup.ts';
+import { openCopies } from './open-copies.ts';
 import { formatRecords } from './output.ts';
 import { peerOf, requestOk, withRetries } from './request.ts';
 import { DEFAULT_TARGETS, type Target, type Targets } from './targets.ts';
@@ -57,24 +58,17 @@ async function run(
   files: AsyncDisposableStack,
 ): Promise<void> {
   const { members } = options;
-  const candidates: (OpenBackup & { readonly advances: Advances })[] = [];
-  for (const path of paths) {
-    const advances = new Advances(options.advance ?? []);
-    candidates.push({ ...(await openVerified(path, files, options, advances.count)), advances });
-  }
-  const latest = latestOf(candidates);
-  const chosen = latest.advances.applyTo(latest);
+  const advances = new Advances(options.advance ?? []);
+  const chosen = advances.applyTo(await openCopies(paths, files, options, advances.count));
   const { path, summary } = chosen;
   const { sha256: backup, counters, entries } = summary;
-  const choice = paths.length > 1 ? ', which is the latest' : '';
-  console.error(`Restoring ${formatRecords(summary)} from ${path}${choice}.`);
+  const sources =
+    paths.length > 1 ? `${paths.length} sources. Each counter comes from the one that has it latest` : path;
+  console.error(`Restoring ${formatRecords(summary)} from ${sources}.`);
+  if (paths.length > 1) console.error(`The most recent source is ${path}.`);
   printAge(chosen);
-  for (const line of latest.advances.describe()) console.error(line);
+  for (const line of advances.describe()) console.error(line);
   warnOfGaps(chosen);
-  for (const other of candidates.filter((one) => one !== latest && one.summary.consistency === 'local'))
-    console.error(
-      `Warning: ${other.path} is not used, so the increments that only its node has (status 202) are lost.`,
-    );
   const nodes = await withoutOldMachines(options.node === DEFAULT_TARGETS ? members : options.node, backup);
   const wasComplete = await create(nodes, members, backup);
   if (wasComplete) console.error('This backup has already been restored, so nothing was changed.');
@@ -98,33 +92,6 @@ async function run(
     );
 }
 
-/**
- * The backup with the highest position. `createdAt` says nothing, because a survivor's data may be much older than its export. Of
- * two at the same position, a complete one comes first, because the other may lack keys, holds or old usage periods. After that, a
- * local export also has the writes that its node didn't know to be committed, and an intact one has no stale counters.
- */
-export function latestOf<Backup extends Pick<OpenBackup, 'path' | 'summary'>>(
-  backups: readonly Backup[],
-): Backup {
-  const rankOf = ({ summary: { position, incomplete, consistency, damaged } }: Backup) =>
-    [position, ...[incomplete === 0, consistency === 'local', damaged === 0].map(Number)].join(' ');
-  const latest = backups.reduce((best, one) => (rankOf(one) > rankOf(best) ? one : best));
-  const undecided = (reason: string) =>
-    new Error(`${reason}. Name only the file to restore. Nothing was changed.`);
-  for (const { path, summary } of backups.filter((one) => one !== latest)) {
-    const anonymous = [latest, { path, summary }].find((one) => one.summary.cluster.length === 0);
-    if (anonymous !== undefined) throw undecided(`${anonymous.path} does not say which cluster it is from`);
-    // Each lists a majority of its cluster's founders, and no node founds two clusters.
-    if (!summary.cluster.some((id) => latest.summary.cluster.includes(id)))
-      throw undecided(`${latest.path} and ${path} are from different clusters`);
-    if (latest.summary.damaged > 0)
-      throw undecided(
-        `${latest.path} is the latest, but it is from a damaged node, and lacks what could not be read`,
-      );
-  }
-  return latest;
-}
-
 /** If an earlier run has created the cluster, leaves out the nodes that have since booted with another cluster's data. */
 async function withoutOldMachines(nodes: Targets, backup: string): Promise<Targets> {
   const configs = await Promise.all(
@@ -141,7 +108,6 @@ function create(nodes: Targets, actors: readonly Address[], backup: string): Pro
     await cluster.expect(node);
     const { epoch, restore } = await configOf(node, signal);
     if (restore?.complete && restore.backup === backup) return true;
-    // A node of 1.x would treat the request as a membership change.
     if (epoch > 0 && restore === undefined)
       throw new Error(`${node} already belongs to a cluster. ${NEEDS_EMPTY_NODES}`);
     if (epoch === 0) await expectUnclaimed([node, ...actors.map((actor) => peerOf(node, actor))], actors);

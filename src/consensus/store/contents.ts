@@ -232,12 +232,25 @@ export class Contents {
     this.#apply(transaction, [], this.#replayedUnfinished, isTail);
   }
 
-  /** Call this after the replay, before any register is read. `spareNodes` follow the stored ones in the dictionary. */
-  restore(spareNodes: readonly NodeId[] = []): void {
-    const { meta } = this.database;
-    this.#dictionary.restore([...(meta.read(DICTIONARY, dictionaryRecords) ?? []), ...spareNodes]);
-    this.#shared = meta.read(SHARED, this.#sharedRecords) ?? INITIAL_SHARED_STATE;
-    this.#totals = meta.read(TOTALS, this.#totalsRecords) ?? NO_TOTALS;
+  /**
+   * Call this after the replay, before any register is read. With `onDamage`, which is for offline reading, it does without the
+   * records that are damaged. `mayLackNodes` says that a lost transaction may have added to the dictionary.
+   */
+  restore(onDamage?: (error: CorruptStoreError) => void, mayLackNodes = false): void {
+    let isWhole = !mayLackNodes;
+    const read = <V>(key: string, format: Decoder<V>): V | null =>
+      unlessDamaged(
+        () => this.database.meta.read(key, format),
+        (error) => {
+          if (onDamage === undefined) throw error;
+          onDamage(error);
+          isWhole = false;
+        },
+      );
+    const nodes = read(DICTIONARY, dictionaryRecords) ?? [];
+    this.#dictionary.restore(isWhole ? nodes : [...nodes, ...unknownNodes()]);
+    this.#shared = read(SHARED, this.#sharedRecords) ?? INITIAL_SHARED_STATE;
+    this.#totals = read(TOTALS, this.#totalsRecords) ?? NO_TOTALS;
   }
 
   /** Call this after `restore`. A damaged record is passed to `onDamage`, and skipped unless that throws. */
@@ -592,6 +605,11 @@ export class Contents {
     const segment = upperBound(highest, id, (one) => compareVotes(decoded(one), id)) - 1;
     return segment < firstComplete ? -1 : segment;
   }
+}
+
+/** Node IDs that stand in for those that the dictionary has lost. Only ballots use them, and a backup needs none. */
+function unknownNodes(): NodeId[] {
+  return Array.from({ length: 1_024 }, (_, at) => `00000000-unknown-${at}`);
 }
 
 function encoded<V>(format: RecordFormat<V>, value: V): Buffer {

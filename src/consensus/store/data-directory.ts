@@ -131,7 +131,11 @@ export function firstGeneration(file: string, contents: Contents, identity: stri
   const generation = contents.generation();
   const found = contents.node()?.identity ?? 'none';
   if (found === identity && generation !== null) return generation;
-  throw new StoreError(`${file}: expected store ${identity} (from ${MANIFEST_FILE}), found ${found}`);
+  throw otherStore(file, identity, found);
+}
+
+export function otherStore(file: string, expected: string, found: string): StoreError {
+  return new StoreError(`${file}: expected store ${expected} (from ${MANIFEST_FILE}), found ${found}`);
 }
 
 /** Replays the journal into the memtables, which restores the state that the previous process left. Writes nothing. */
@@ -139,6 +143,7 @@ export function restore(
   contents: Contents,
   location: JournalLocation,
   { previous, current }: Recovered,
+  onDamage?: OnDamage,
 ): void {
   if (previous !== null) {
     const isTail = previous.transactions.length < previous.entries - 1;
@@ -146,7 +151,7 @@ export function restore(
   }
   contents.rotate();
   replay(location, current, (transaction) => contents.replay(transaction, false));
-  contents.restore();
+  contents.restore(onDamage);
 }
 
 async function create(
@@ -159,9 +164,8 @@ async function create(
   const identity = randomUUID();
   const predecessor = manifest.read()?.predecessor;
   const identification = { identity, incarnation: 0, rejection: null, ...(predecessor && { predecessor }) };
-  await manifest.write({ ...identification, state: 'creating' });
   // An earlier release may have begun this store.
-  await manifest.raiseFormat(STORE_FORMAT);
+  await manifest.write({ ...identification, state: 'creating' }, STORE_FORMAT);
   await rm(file, { force: true });
   await rm(`${file}-lock`, { force: true });
   const database = await openWithSpaceCheck(file, 'disk');

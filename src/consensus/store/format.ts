@@ -8,6 +8,8 @@ import { UnsupportedFormatError } from './errors.ts';
 export const OLDEST_FORMAT = 17;
 /** From this format on, each record has a witness. See verified-records.ts. */
 export const WITNESSED_FORMAT = 18;
+/** From this format on, the manifest has a checksum. */
+export const CHECKSUMMED_FORMAT = 19;
 /** The format that this release writes. */
 export const STORE_FORMAT = 19;
 

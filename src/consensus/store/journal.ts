@@ -11,7 +11,16 @@
  * transactions (see contents.ts), and their CRC-32 is seeded with the store's identity. Otherwise a client could choose
  * a counter name that looks like an entry, and recovery could find it among the leftovers of an older generation.
  */
-import { closeSync, fdatasync, fstatSync, ftruncate, openSync, readSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fdatasync,
+  fstatSync,
+  ftruncate,
+  openSync,
+  readSync,
+  writeSync,
+} from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -261,6 +270,25 @@ export async function recover(location: JournalLocation, generation: number): Pr
   if (newer.previousEntries === older.entries) return { current: newer, previous: older };
   const found = `expected ${newer.previousEntries} valid entries, found ${older.entries}`;
   throw damaged(location, generation, found);
+}
+
+/** What the preamble of the later file says, for a store that has lost its own record of that. Null if neither preamble is intact. */
+export function latestPreamble(
+  directory: string,
+): { readonly identity: string; readonly generation: number } | null {
+  // The checksum of a preamble doesn't depend on the identity.
+  const location = { directory, identity: '', durability: 'process', bytes: JOURNAL_BYTES } as const;
+  const preambleIn = (file: FileReader) => {
+    const generation = file.size < HEADER_BYTES ? 0 : file.read(0, HEADER_BYTES).readUInt32BE(8);
+    const end = endOfEntry(location, file, 0, generation, 0);
+    return end === null
+      ? []
+      : [{ ...decodePreamble(new ByteReader(file.read(HEADER_BYTES, end))), generation }];
+  };
+  const found = [0, 1].flatMap((each) =>
+    existsSync(fileOf(directory, each)) ? reading(location, each, preambleIn) : [],
+  );
+  return found.sort((a, b) => b.generation - a.generation)[0] ?? null;
 }
 
 /** From here up to JOURNAL_BYTES, all sizes have encodings of the same length. */

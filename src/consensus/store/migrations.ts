@@ -5,7 +5,7 @@
  * so each must work on whatever an interrupted attempt has left, and must leave the directory valid in its old format.
  */
 import { assert } from '../../base/assert.ts';
-import { STORE_FORMAT, WITNESSED_FORMAT } from './format.ts';
+import { CHECKSUMMED_FORMAT, STORE_FORMAT, WITNESSED_FORMAT } from './format.ts';
 import type { OnDamage } from './lmdb-format.ts';
 import type { Manifest } from './manifest.ts';
 import { addWitnesses } from './witnesses.ts';
@@ -19,8 +19,8 @@ interface Migration {
 
 const MIGRATIONS: readonly Migration[] = [
   { format: WITNESSED_FORMAT, run: addWitnesses },
-  // States and entries follow the rules of 3.0.
-  { format: 19 },
+  // Recording the format adds the manifest's checksum. States and entries may have the encodings of 3.0 from then on.
+  { format: CHECKSUMMED_FORMAT },
 ];
 
 /** `endPhase` is called at each point at which the directory has changed. */

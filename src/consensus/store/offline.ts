@@ -1,8 +1,6 @@
 /** Read-only access to the data directory of a stopped node, for `quorate check` and `quorate export --data`. */
 
-import { constants, existsSync } from 'node:fs';
-import { access, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { explain } from '../../base/observe/explain.ts';
 import type { Membership } from '../cluster/membership.ts';
@@ -10,133 +8,23 @@ import type { NodeId } from '../paxos/ballot.ts';
 import type { StateMachine } from '../register/machine.ts';
 import { ID_LENGTH } from '../register/recent-entries.ts';
 import { pendingRecords } from './codec.ts';
-import { Contents } from './contents.ts';
-import { firstGeneration, restore } from './data-directory.ts';
-import { corruption, verifyDataFile } from './data-file.ts';
-import { openDatabase } from './database.ts';
+import type { Contents } from './contents.ts';
 import { assertFreeSpace } from './directory.ts';
-import {
-  FullDiskError,
-  NoStoreError,
-  StoreError,
-  StoreInUseError,
-  unlessDamaged,
-  withoutManifest,
-} from './errors.ts';
-import { WITNESSED_FORMAT } from './format.ts';
-import { freeListDamage } from './free-list.ts';
-import { JOURNAL_BYTES, type JournalLocation, LOST_ENTRY, recover, tornEntry } from './journal.ts';
+import { FullDiskError, NoStoreError, StoreError, StoreInUseError, unlessDamaged } from './errors.ts';
+import { LOST_ENTRY } from './journal.ts';
 import { damaged } from './lmdb-format.ts';
 import { DATA_FILE } from './lmdb-store.ts';
-import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
-import { type Losses, salvage } from './salvage.ts';
+import type { Identification } from './manifest.ts';
+import { type OnStoreError, openReadOnly } from './read-only.ts';
 import { takeSnapshot } from './snapshot.ts';
 import { StaleCounters } from './stale-counters.ts';
 import type { Snapshot } from './store.ts';
 
-/** LMDB's lock file goes here if possible, so that a store on a full disk can still be read. */
-const TMPFS = '/dev/shm';
-
-type OnDamage = (error: StoreError) => void;
-
-interface Replayed {
-  /** Null if the whole journal was replayed. */
-  readonly losses: Losses | null;
-  /** Set if only its last entry is invalid, which doesn't keep a node from starting. */
-  readonly torn: StoreError | null;
-}
-
-/** No node can start on the store until it is closed. */
-interface ReadOnlyStore extends Replayed {
-  readonly format: number;
-  readonly identification: Identification;
-  readonly contents: Contents;
-  close(): Promise<void>;
-}
-
-/** Rejects if a node is using the directory, or if nothing in it can be read. */
-async function openReadOnly(machine: StateMachine, path: string, onDamage: OnDamage): Promise<ReadOnlyStore> {
-  const directory = resolve(path);
-  const file = join(directory, DATA_FILE);
-  await assertReadable(directory);
-  const opened = new AsyncDisposableStack();
-  try {
-    if (!existsSync(join(directory, MANIFEST_FILE))) throw withoutManifest(file);
-    const lock = opened.adopt(new Manifest(directory, true), (one) => one.release());
-    const identification = lock.read();
-    if (identification === null) throw withoutManifest(file);
-    if (identification.state === 'creating') {
-      throw new NoStoreError(`${directory}: the first start of this node did not finish. Start it again`);
-    }
-    const { identity } = identification;
-    const { format } = lock;
-    const damage = freeListDamage(file, verifyDataFile(file));
-    if (damage !== null) onDamage(damage);
-    const parent = existsSync(TMPFS) ? TMPFS : tmpdir();
-    const lockDirectory = await mkdtemp(join(parent, 'quorate-read-'));
-    opened.defer(() => rm(lockDirectory, { recursive: true }));
-    await symlink(file, join(lockDirectory, DATA_FILE));
-    const isWitnessed = format >= WITNESSED_FORMAT;
-    const database = openDatabase(file, 'process', {
-      readOnlyLink: join(lockDirectory, DATA_FILE),
-      witnesses: isWitnessed ? 'optional' : 'ignored',
-      salvagesMeta: true,
-    });
-    opened.defer(() => database.root.close());
-    for (const { name, witnesses } of database.tables)
-      if (isWitnessed && witnesses === null)
-        onDamage(corruption(file, `the witnesses of ${name} are missing`));
-    const contents = new Contents(database, machine);
-    const generation = firstGeneration(file, contents, identity);
-    const journal = { directory, identity, durability: 'process', bytes: JOURNAL_BYTES } as const;
-    const replayed = await replayJournal(contents, journal, generation, onDamage);
-    contents.findUnfinished(onDamage);
-    return { format, identification, contents, ...replayed, close: () => opened.disposeAsync() };
-  } catch (error) {
-    await opened.disposeAsync();
-    throw error;
-  }
-}
-
-async function replayJournal(
-  contents: Contents,
-  journal: JournalLocation,
-  generation: number,
-  onDamage: OnDamage,
-): Promise<Replayed> {
-  const recovered = await recover(journal, generation).catch((error: unknown) => {
-    if (!(error instanceof StoreError)) throw error;
-    onDamage(error);
-    return null;
-  });
-  const torn = recovered && tornEntry(journal, recovered.current);
-  if (recovered === null || torn !== null) return { losses: salvage(contents, journal, generation), torn };
-  restore(contents, journal, recovered);
-  return { losses: null, torn };
-}
-
-/** Distinguishes missing permissions and missing data from damage. */
-async function assertReadable(directory: string): Promise<void> {
-  const names: readonly string[] = await readdir(directory).catch((cause: NodeJS.ErrnoException) => {
-    if (cause.code === 'ENOENT') return [];
-    throw new NoStoreError(`${directory}: expected a directory that this user can read`, { cause });
-  });
-  for (const name of names) {
-    await access(join(directory, name), constants.R_OK).catch((cause: unknown) => {
-      throw new NoStoreError(`${directory}: expected files that this user can read`, { cause });
-    });
-  }
-  if (names.includes(MANIFEST_FILE) || names.includes(DATA_FILE)) return;
-  throw new NoStoreError(
-    `${directory}: no node data found. Check the path. If this is the directory that a member runs on, and it had data, ` +
-      'treat its disk as lost: start the node, then run `quorate members replace ADDRESS ADDRESS --forget` with its address in both places',
-  );
-}
-
 const MAX_REPORTED_ERRORS = 10;
 
 export interface StoreContents {
-  readonly format: number;
+  /** Null if the manifest can't say. */
+  readonly format: number | null;
   readonly identification: Identification;
   /** The number of intact counters. */
   readonly counters: number;
@@ -146,6 +34,8 @@ export interface StoreContents {
   readonly pending: { readonly counters: number; readonly sum: bigint };
   /** The same increments, as the sum for each counter. */
   readonly pendingByCounter: readonly (readonly [counter: string, sum: bigint])[];
+  /** Whether the node stopped before its first copy of the cluster's counters was complete. */
+  readonly isPartial: boolean;
   /** Null if the node has no configuration yet. */
   readonly membership: Membership | null;
 }
@@ -172,8 +62,12 @@ export interface Checked {
 /** Reads and verifies every record. Rejects if a node is using the directory, or if it holds no store. */
 export async function checkStore(machine: StateMachine, path: string): Promise<Checked> {
   const directory = resolve(path);
-  const damages: StoreError[] = [];
-  const onDamage = (error: StoreError) => void damages.push(error);
+  const [damages, seen] = [[] as StoreError[], new Set<string>()];
+  const onDamage = (error: StoreError) => {
+    // Several readers can run into one record.
+    if (!seen.has(error.message)) damages.push(error);
+    seen.add(error.message);
+  };
   let contents: StoreContents | null = null;
   let doubts: Pick<Checked, 'torn' | 'stale'> = { torn: null, stale: [] };
   let isOnlyMarked = false;
@@ -193,8 +87,7 @@ export async function checkStore(machine: StateMachine, path: string): Promise<C
       // A failing disk may return different bytes each time.
       const { damage } = identification;
       isOnlyMarked = damage !== undefined && !damage.endsWith(LOST_ENTRY) && damages.length === 0;
-      if (damage !== undefined && !damages.some(({ message }) => message === damage))
-        damages.unshift(new StoreError(damage));
+      if (damage !== undefined && !seen.has(damage)) damages.unshift(new StoreError(damage));
     } finally {
       await close();
     }
@@ -218,7 +111,7 @@ export async function checkStore(machine: StateMachine, path: string): Promise<C
   };
 }
 
-function scan(contents: Contents, onDamage: OnDamage): Omit<StoreContents, 'format' | 'identification'> {
+function scan(contents: Contents, onDamage: OnStoreError): Omit<StoreContents, 'format' | 'identification'> {
   const { registers, entries, allPending, meta } = contents.database;
   for (const _ of meta.stored.readable(null, undefined, onDamage));
   let keys = 0;
@@ -235,6 +128,7 @@ function scan(contents: Contents, onDamage: OnDamage): Omit<StoreContents, 'form
   const pending = [...allPending.intact(pendingRecords, onDamage)].map(
     ([counter, { sealed, open }]) => [counter, (sealed?.amount ?? 0n) + (open?.amount ?? 0n)] as const,
   );
+  const membership = unlessDamaged(() => contents.node(), onDamage)?.membership ?? null;
   let counters = 0;
   for (const _ of registers.intact(contents.registerRecords, onDamage)) counters += 1;
   return {
@@ -242,7 +136,8 @@ function scan(contents: Contents, onDamage: OnDamage): Omit<StoreContents, 'form
     keys,
     pending: { counters: pending.length, sum: pending.reduce((sum, [, amount]) => sum + amount, 0n) },
     pendingByCounter: pending,
-    membership: contents.node()?.membership ?? null,
+    isPartial: membership !== null && contents.shared.commitPoint === null,
+    membership,
   };
 }
 
@@ -265,7 +160,7 @@ async function lastWritten(directory: string): Promise<Date | null> {
 export async function withStoredSnapshot<T>(
   machine: StateMachine,
   directory: string,
-  onDamage: OnDamage,
+  onDamage: OnStoreError,
   read: (snapshot: Snapshot, self: NodeId, membership: Membership | null, stale: StaleCounters) => Promise<T>,
 ): Promise<T> {
   const damages = new Map<string, StoreError>();

@@ -3,7 +3,7 @@
  *
  * Each step is durable before the next begins, and a start after a crash continues from what it finds:
  *
- * 1. The manifest in `3` is marked as damaged.
+ * 1. The manifest in `3` is marked as damaged, unless it is the damaged file.
  * 2. `3` is renamed to `3.damaged`. Nothing ever deletes or overwrites that directory.
  * 3. A new manifest in `3` names the old store as its predecessor.
  * 4. If the old store has no pending increments, the new manifest records that too.
@@ -20,10 +20,12 @@ import { verifyDataFile } from './data-file.ts';
 import { openDatabase } from './database.ts';
 import { damagedDirectoryOf, freeBytes, prepareDirectory, syncDirectory, usedBytes } from './directory.ts';
 import { DamageError, isDamage, StoreError, StoreInUseError } from './errors.ts';
-import { JOURNAL_BYTES, LOST_ENTRY, recover, tornEntry } from './journal.ts';
+import { JOURNAL_BYTES, LOST_ENTRY, latestPreamble, recover, tornEntry } from './journal.ts';
 import { DATA_FILE, type LmdbStoreOptions, openLmdbStore, type ScrubbedStore } from './lmdb-store.ts';
-import { type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
+import { type Identification, inspectManifest, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { MIN_RESERVE_BYTES } from './space.ts';
+
+type DamagedStore = Pick<Identification, 'identity' | 'damage'>;
 
 export interface RepairOptions extends LmdbStoreOptions {
   /** Called once the damaged store has been renamed to `kept`. */
@@ -52,10 +54,9 @@ export async function openOrRepair(options: RepairOptions): Promise<ScrubbedStor
 
 async function setAside(directory: string, damage: Error): Promise<void> {
   // The lock keeps a second process from opening the store while it moves.
-  const manifest = new Manifest(directory);
+  const { manifest, identification: found, release } = inspectManifest(directory, false);
   try {
-    const found = manifest.read();
-    if (found?.damage === undefined) manifest.markDamaged(damage);
+    if (found?.damage === undefined) manifest?.markDamaged(damage);
     const obstacle = found?.rejection ? 'the cluster has rejected this store' : await obstacleTo(directory);
     if (obstacle !== null) throw refusal(damage, obstacle);
     await rename(directory, damagedDirectoryOf(directory)).catch((error: NodeJS.ErrnoException) => {
@@ -63,7 +64,7 @@ async function setAside(directory: string, damage: Error): Promise<void> {
     });
     await syncDirectory(dirname(directory));
   } finally {
-    manifest.release();
+    release();
   }
 }
 
@@ -111,17 +112,15 @@ async function recordPredecessor(
 }
 
 /** Null if the store can't be identified, or is one that `setAside` would have left alone. It then counts as a lost disk. */
-function replaceableIn(kept: string): Identification | null {
-  let manifest: Manifest | null = null;
+function replaceableIn(kept: string): DamagedStore | null {
   try {
-    manifest = new Manifest(kept, true);
-    const found = manifest.read();
-    return found?.rejection === null ? found : null;
+    const { identification, damage, release } = inspectManifest(kept, true);
+    release();
+    if (damage !== null) return latestPreamble(kept);
+    return identification?.rejection === null ? identification : null;
   } catch (error) {
     if (error instanceof StoreInUseError || !(error instanceof StoreError)) throw error;
     return null;
-  } finally {
-    manifest?.release();
   }
 }
 
@@ -132,7 +131,7 @@ function replaceableIn(kept: string): Identification | null {
 async function drainedPosition(
   machine: StateMachine,
   kept: string,
-  { identity, damage = '' }: Identification,
+  { identity, damage = '' }: DamagedStore,
   scratch: string,
 ): Promise<number | null> {
   // That entry may have been a pending increment.

@@ -6,10 +6,11 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { ByteReader, ByteWriter, MalformedError } from '../../base/bytes.ts';
-import { compareVotes, type NodeId } from '../paxos/ballot.ts';
+import { compareVotes } from '../paxos/ballot.ts';
 import { ID_LENGTH } from '../register/recent-entries.ts';
 import { type RegisterLayout, registerLayout, withoutChosen } from './codec.ts';
 import { type Contents, ENTRY, HAS_REFERENCE, META, PENDING, TAGS } from './contents.ts';
+import type { CorruptStoreError } from './errors.ts';
 import { type JournalLocation, salvageGeneration } from './journal.ts';
 import { MAX_ENTRY_KEY_BYTES } from './store.ts';
 
@@ -28,11 +29,13 @@ interface Mutation {
   readonly reference: { readonly offset: number; readonly length: number } | null;
 }
 
-/** Node IDs that stand in for those that a lost entry added to the dictionary. Only ballots use them, and a backup needs none. */
-const UNKNOWN_NODES: readonly NodeId[] = Array.from({ length: 1_024 }, (_, at) => `00000000-unknown-${at}`);
-
 /** Use this instead of `restore`. `generation` is the first one that is not checkpointed. */
-export function salvage(contents: Contents, location: JournalLocation, generation: number): Losses {
+export function salvage(
+  contents: Contents,
+  location: JournalLocation,
+  generation: number,
+  onDamage: (error: CorruptStoreError) => void,
+): Losses {
   const replay = new Salvage(contents);
   for (const each of [generation, generation + 1]) {
     salvageGeneration(location, each, (bytes, condition) => {
@@ -41,7 +44,7 @@ export function salvage(contents: Contents, location: JournalLocation, generatio
       if (condition !== 'intact') replay.suspect(bytes);
     });
   }
-  contents.restore(UNKNOWN_NODES);
+  contents.restore(onDamage, true);
   return replay.losses;
 }
 

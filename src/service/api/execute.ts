@@ -229,6 +229,8 @@ export interface Read {
 export interface Backup<T extends object = object> {
   /** The IDs of the nodes that founded the cluster, as far as the exporting node knows. That is at least a majority of them. */
   readonly cluster: readonly string[];
+  /** Set if the export is local: the ID of the node whose pending increments it has. */
+  readonly node?: string | undefined;
   /** The backup has every write up to this slot. */
   readonly position: Slot;
   /** Entries that expire at or before this Unix time in milliseconds are forgotten. */

@@ -1,7 +1,7 @@
 /** Turns a snapshot of one node's store into the records of a backup, or the states for a report. */
 
 import { MAX_CLOCK_SKEW_MS } from '../../base/limits.ts';
-import { compareVotes, type NodeId } from '../../consensus/paxos/ballot.ts';
+import { compareVotes, highestVote, type NodeId } from '../../consensus/paxos/ballot.ts';
 import { openVote } from '../../consensus/paxos/learner.ts';
 import { EMPTY_REGISTER } from '../../consensus/paxos/message.ts';
 import { compareNames } from '../../consensus/register/name-order.ts';
@@ -20,6 +20,7 @@ import { type CounterState, closedValue, zero } from '../../counter/state/state.
 import { ttlFrom, type Value, valueAt } from '../../counter/value.ts';
 import type { Backup, RowSelection } from '../api/execute.ts';
 import { isShadowName } from '../api/names.ts';
+import { slotToken } from '../api/slot.ts';
 import { FinishedRequests } from './finished-requests.ts';
 import { type BackupRecord, entryRecordOf, hasState, recordOf } from './records.ts';
 import { requireAllPeriods, withAllPeriods } from './snapshot-history.ts';
@@ -36,10 +37,12 @@ export interface ExportOptions extends Partial<Pick<Backup, 'cluster'>> {
   readonly isSynchronized: boolean;
   /** The counters whose latest writes a damaged store may have lost. The commit point says nothing about those. */
   readonly stale?: { has(counter: string): boolean };
+  /** Whether the store is damaged at all. Any counter may then be older than the commit point. */
+  readonly isDamaged?: boolean;
   readonly selection?: RowSelection | undefined;
 }
 
-/** In an incremental file, this stands for a counter or an entry that a full export would leave out. */
+/** In an incremental file, or with a note (see notes.ts), this stands for a counter or an entry that a full export would leave out. */
 interface Removal {
   readonly name: string;
   readonly id?: string;
@@ -48,15 +51,16 @@ interface Removal {
 
 type Records = Backup<BackupRecord | Removal>['records'];
 
-/** Only an export with a `selection` can have removals. */
+/** Only an export with a `selection`, or a local one, can have removals. */
 export function backupOf(
   snapshot: Snapshot,
-  options: ExportOptions & { selection?: never },
+  options: ExportOptions & { selection?: never; self: null },
 ): Backup<BackupRecord>;
 export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord | Removal>;
 export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup<BackupRecord | Removal> {
   return {
     cluster: options.cluster ?? [],
+    node: options.self ?? undefined,
     position: snapshot.shared.commitPoint,
     horizon: snapshot.shared.acks.horizon,
     size: snapshot.size,
@@ -104,6 +108,13 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Records {
     return closedState(whole ?? withoutSealedPeriods(stored), snapshot, isSynchronized ? now : 0);
   };
   const requests = new FinishedRequests(snapshot, (name) => stateOf(name, snapshot.register(name)));
+  const voteOf = (name: string, register: CounterRegister | null) =>
+    register && (openVoteOf(name, register) ?? register.chosen);
+  const asOfNote = (name: string, register: CounterRegister) => {
+    const partners = requests.partnersOf(name).map((other) => voteOf(other, snapshot.register(other)));
+    const latest = highestVote([voteOf(name, register), ...partners]);
+    return options.isDamaged || compareVotes(latest, commitPoint) > 0 ? slotToken(latest) : undefined;
+  };
   const time = isSynchronized ? now : null;
   for (const row of snapshot.unfinished) {
     requests.finish(row, time);
@@ -122,10 +133,18 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Records {
     if (lackingHistory.delete(name) || compareVotes(state.entries.floor, commitPoint) > 0) incomplete += 1;
     let value = requests.valueOf(name, state);
     if (isSynchronized) value = currentValue(value, now);
-    for (const { number, amount } of self === null ? [] : batchesOf(pending))
-      if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now);
+    let added = 0n;
+    for (const { number, amount } of self === null ? [] : batchesOf(pending)) {
+      if (counts(state, self as NodeId, number)) continue;
+      value = incremented(value, amount, now);
+      added += amount;
+    }
     const record = recordOf(name, value, state.assignment);
-    yield isShadowName(name) ? null : hasState(record) ? record : only && { name, removed: true };
+    const asOf = self === null ? undefined : asOfNote(name, register);
+    const note = { ...(asOf && { asOf }), ...(added !== 0n && { pending: String(added) }) };
+    if (isShadowName(name)) yield null;
+    else if (hasState(record)) yield Object.assign(record, note);
+    else yield only !== null || asOf !== undefined ? { name, removed: true, ...note } : null;
   }
   const entryOf = (stored: EntryRow | null) => {
     // The counter's own record has the periods of its history entry.

@@ -10,6 +10,7 @@ import { compareNames } from '../../consensus/register/name-order.ts';
 import type { Backup, Export } from '../api/execute.ts';
 import { slotToken } from '../api/slot.ts';
 import { converted, type OnInvalid } from './convert.ts';
+import { type BackupRow, isNoteOnly, Noted, type NotedCounter, withoutNote } from './notes.ts';
 import {
   type BackupRecord,
   CounterRecord,
@@ -36,7 +37,10 @@ const BackupHeader = z.object({
   consistency: z.string().default(''),
   source: z.string().default(''),
   cluster: z.array(z.string()).default([]),
+  node: z.string().default(''),
   position: z.string().default(''),
+  /** Set if the node had not finished its first copy of the counters, so that any of them may be missing. */
+  partial: z.boolean().default(false),
   horizon: Time.default(0),
   size: z.int().default(0),
   previous: z.string().optional(),
@@ -73,7 +77,7 @@ export interface Provenance {
  */
 export async function* writeBackup(
   { damaged = () => 0, ...provenance }: Provenance,
-  { cluster, position, horizon, size, records, taken, unresponsive }: Backup & Partial<Export>,
+  { cluster, node, position, horizon, size, records, taken, unresponsive }: Backup & Partial<Export>,
   nextTurn: () => Promise<void>,
   rowsPerTurn = () => EXPORTED_PER_TURN,
 ): AsyncGenerator<string, Trailer> {
@@ -88,14 +92,16 @@ export async function* writeBackup(
     ...provenance,
     unreachable: unresponsive?.length ? unresponsive : undefined,
     cluster,
+    node,
     position: slotToken(position),
+    partial: isPartial(provenance.consistency, slotToken(position)) || undefined,
     horizon,
     size,
   });
   let next = records.next();
   for (let left = rowsPerTurn(); next.done !== true; next = records.next()) {
     if (next.value !== null) {
-      totals[isEntry(next.value) ? 'entries' : 'counters'] += 1;
+      if (!isNoteOnly(next.value)) totals[isEntry(next.value) ? 'entries' : 'counters'] += 1;
       piece += jsonLine(next.value);
     }
     left -= 1;
@@ -110,6 +116,11 @@ export async function* writeBackup(
   const gaps = { incomplete: next.value || undefined, damaged: damaged() || undefined };
   yield piece + jsonLine({ ...totals, ...gaps, sha256 });
   return { ...totals, sha256 };
+}
+
+/** A node gets its first commit point once it has all counters. */
+function isPartial(consistency: string, position: string): boolean {
+  return consistency === 'local' && position === slotToken(null);
 }
 
 export type Defect = 'not-a-backup' | 'unsupported-version' | 'truncated' | 'corrupt';
@@ -178,6 +189,12 @@ export class BackupParser {
 
   /** Yields the records of a whole file. */
   async *records(chunks: AsyncIterable<Buffer> | Iterable<Buffer>): AsyncGenerator<BackupRecord> {
+    for await (const chunk of chunks) yield* this.#push(chunk).flatMap(withoutNote);
+    this.#end();
+  }
+
+  /** Like `records`, but keeps what a local export notes about its counters. */
+  async *rows(chunks: AsyncIterable<Buffer>): AsyncGenerator<BackupRow> {
     for await (const chunk of chunks) yield* this.#push(chunk);
     this.#end();
   }
@@ -191,8 +208,8 @@ export class BackupParser {
     this.#end();
   }
 
-  #push(chunk: Buffer): BackupRecord[] {
-    const records: BackupRecord[] = [];
+  #push(chunk: Buffer): BackupRow[] {
+    const records: BackupRow[] = [];
     let rest = Buffer.concat([this.#rest, chunk]);
     for (let end = rest.indexOf('\n'); end >= 0; end = rest.indexOf('\n')) {
       const record = this.#line(rest.subarray(0, end + 1));
@@ -206,21 +223,24 @@ export class BackupParser {
   }
 
   /** Returns null for a blank line, the header and the trailer. */
-  #line(bytes: Buffer): BackupRecord | null {
+  #line(bytes: Buffer): BackupRow | null {
     this.#lines += 1;
     const text = bytes.length > MAX_BACKUP_LINE_BYTES ? null : textOf(bytes);
     if (text === '') return null;
     if (this.#isComplete) throw this.#corrupt('data after the trailer; import one backup at a time');
     const json = parseLine(text);
-    let record: BackupRecord | null = null;
+    let record: BackupRow | null = null;
     if (this.#version === null) {
       this.#version = versionIn(json);
       Object.assign(this.summary, this.#parse(BackupHeader, json));
+      // Version 2.1 didn't say so.
+      this.summary.partial = isPartial(this.summary.consistency, this.summary.position);
       if (this.summary.previous !== undefined) throw new InvalidBackup('not-a-backup', ONLY_CHANGES);
     } else if (typeof json !== 'object' || json === null)
       throw this.#corrupt('expected a JSON object in UTF-8');
     else if ('format' in json) throw this.#corrupt('another backup starts before the trailer of this one');
     else if ('sha256' in json) this.#trailer(json);
+    else if ('asOf' in json || 'pending' in json) record = this.#noted(json);
     else record = isEntry(json) ? this.#entry(json) : this.#counter(json);
     this.#hash.update(`${text}\n`);
     return record;
@@ -250,6 +270,13 @@ export class BackupParser {
     this.#checkOrder(record.name, quote(record.name));
     this.summary.counters += 1;
     return record;
+  }
+
+  #noted(json: object): NotedCounter {
+    const { asOf, pending, ...rest } = this.#parse(Noted, json);
+    if (!isNoteOnly(json)) return { name: rest.name, asOf, pending, record: this.#counter(rest) };
+    this.#checkOrder(rest.name, quote(rest.name));
+    return { name: rest.name, asOf, record: null };
   }
 
   #entry(json: object): EntryRecord {

@@ -24,6 +24,7 @@ export class FinishedRequests {
   /** What recovery has changed: values by counter, and entries by `entryKey`. */
   readonly #values = new Map<string, Value>();
   readonly #entries = new Map<string, Entry>();
+  readonly #partners = new Map<string, readonly string[]>();
 
   constructor(snapshot: Snapshot, stateOf: (counter: string) => CounterState) {
     const { horizon, closed } = snapshot.shared.acks;
@@ -47,7 +48,9 @@ export class FinishedRequests {
   finish(row: EntryRow, now: number | null): void {
     const hold = unfinishedHold((this.#entries.get(entryKey(row)) ?? row).content);
     if (hold === null) return;
+    const counters: string[] = [];
     const send: Send<PartReply> = (counter, operation, done) => {
+      counters.push(counter);
       const value = this.#values.get(counter) ?? valueIn(this.#stateOf(counter));
       const context = { counter, stored: this.#stored, now: latestValue(value, now ?? hold.placedAt).time };
       const applied = applyKeyed({ value, entries: NO_ENTRIES }, operation, 0, context);
@@ -58,6 +61,13 @@ export class FinishedRequests {
       done(applied.verdict);
     };
     recover(send, row, () => {});
+    if (this.rowOf(row) === null) return;
+    for (const counter of counters) this.#partners.set(counter, [...this.partnersOf(counter), ...counters]);
+  }
+
+  /** The counters of the requests that `finish` has committed on `counter`. Its value follows from their writes too. */
+  partnersOf(counter: string): readonly string[] {
+    return this.#partners.get(counter) ?? [];
   }
 
   /** Adds the rows that `finish` has changed to `names`. */

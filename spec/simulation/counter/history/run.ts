@@ -142,7 +142,8 @@ class Clients {
     const { records } = backupOf(snapshot, { self, now, isSynchronized: true });
     const found: BackupRecord[] = [];
     let next = records.next();
-    for (; !next.done; next = records.next()) if (next.value !== null) found.push(next.value);
+    for (; !next.done; next = records.next())
+      if (next.value !== null && !('removed' in next.value)) found.push(next.value);
     for (const record of found) {
       if ('id' in record) throw new Violation('backup', `the entry ${record.id} has a record of its own`);
       const value = restoredValue(record);
