@@ -130,7 +130,7 @@ function storedBy21(unit: string, from: number, to: number) {
 
 for (const [day, since] of [
   ['02-01', '2030-01-28T00:00:00Z'],
-  ['02-10', '2030-02-06T00:00:00Z'],
+  ['02-10', '2030-01-31T00:00:00Z'],
 ] as const)
   test(`days that 2.1 has dropped are known to be missing after a write on ${day} and a backup`, async (t) => {
     const fields = 'history: 3, limit: 0/day, overage: unlimited';

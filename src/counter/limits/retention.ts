@@ -96,14 +96,17 @@ export function withGaps(before: readonly Meter[], after: readonly Meter[], now:
   let meters = after;
   for (const unit of CALENDAR_UNITS) {
     const old = shortestHistory(before, unit);
-    const ends = droppedBy(now, old, unit);
-    const periods = ends > 0 ? shortestHistory(after, unit) : old;
+    const periods = old === Infinity ? old : shortestHistory(after, unit);
     if (periods <= old || periods === Infinity) continue;
+    // A customer who returns after a year has lost nothing in that year, and must not hold up everyone's invoices.
+    const latest = Math.max(...before.filter((one) => isPeriodOf(unit, one)).map(({ ends }) => ends));
+    const ends = Math.min(latest, Math.ceil(droppedBy(now, old, unit)));
+    if (ends <= 0) continue;
     const [id, history] = [unit + GAP_CALENDAR, { periods, status: 'ended' } as const];
     const previous = meters.find((one) => one.id === id);
     if (previous !== undefined && previous.ends >= ends) continue;
     const empty = { used: 0n, count: 0n, overflow: 0n, tag: 0, history, ledger: EMPTY_LEDGER };
-    const gap = { type: 'calendar', id, from: 0, ends: Math.ceil(ends), ...empty } as const;
+    const gap = { type: 'calendar', id, from: 0, ends, ...empty } as const;
     meters = [gap, ...meters.filter((one) => one !== previous)];
   }
   return meters;
