@@ -93,6 +93,10 @@ test('the message suggests the prefix that was meant', (t) => {
   t.throws(() => policyWith('*'), { message: /every counter, write prefix: ""/ });
 });
 
+test("a policy's prefix with decomposed accents matches composed ones too", (t) => {
+  t.is(policyWith('cafe\u0301/').match('caf\u00e9/a')?.name, 'a');
+});
+
 test("%2A in a policy's prefix is a literal asterisk", (t) => {
   t.is(policyWith('edge/host=%2A.example').match('edge/host=*.example.com')?.name, 'a');
 });

@@ -101,3 +101,10 @@ test('a rule that YAML would misread is shown with its quotes', (t) => {
       t.true(error.message.endsWith(`put it in quotes: prefix: "${rule}"`), `${policy}: ${error.message}`);
     }
 });
+
+test('the lines of a policy file may end in a carriage return', (t) => {
+  t.is(
+    parsePolicyFile('policies:\r  a:\r    prefix: "a:"\r    expire: 1d\r    max: 5\r').digest,
+    flow('max: 5').digest,
+  );
+});

@@ -78,7 +78,9 @@ export function parsePolicies(yaml: string): Policies {
 }
 
 /** Like `parsePolicies`. */
-export function parsePolicyFile(yaml: string): PolicyFile {
+export function parsePolicyFile(text: string): PolicyFile {
+  // The parser doesn't take a carriage return by itself for a line break, as the standard does.
+  const yaml = text.replace(/\r\n?/g, '\n');
   const lineCounter = new LineCounter();
   // The failsafe schema has only strings, which keeps large integers exact. `uniqueKeys` takes quadratic time.
   const document = parseDocument(yaml, {

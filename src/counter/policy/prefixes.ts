@@ -139,6 +139,7 @@ export function withEscapedDomain(text: string): string[] {
 
 /** All that a policy's prefix selects, starting with itself. A token doesn't get the escaped domains, which may be another tenant's. */
 export function policySpellingsOf(prefix: string): string[] {
-  const spellings = spellingsOf(prefix);
+  // Text that is copied from a file name on macOS has its accents decomposed.
+  const spellings = [prefix, prefix.normalize()].flatMap(spellingsOf);
   return [...new Set([...spellings, ...spellings.flatMap(withEscapedDomain)])];
 }

@@ -125,7 +125,7 @@ export function checkSelection({ app, args, client }: Call): void {
   const meant = others.find((other) => client.may('read', other) && hasRecords(other));
   if (meant !== undefined)
     throw invalid(
-      `no counter starts with ${quote(prefix)}, but Envoy's start with ${quote(meant)}, in which %2F is a slash`,
+      `no counter starts with ${quote(prefix)}, but some start with its other spelling, ${quote(meant)}`,
     );
 }
 
