@@ -108,3 +108,8 @@ test('the lines of a policy file may end in a carriage return', (t) => {
     flow('max: 5').digest,
   );
 });
+
+test('a non-breaking space from a web page is named', (t) => {
+  const text = 'policies:\n  a:\n    prefix:\u00a0"a:"\n    expire: 1d\n';
+  t.throws(() => parsePolicyFile(text), { message: /^line 3: .*non-breaking space/ });
+});

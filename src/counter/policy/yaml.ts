@@ -69,7 +69,12 @@ const SPLIT_NUMBER = '. Between braces, a comma ends a value; amounts are intege
 
 function messageOf({ code, message, pos }: YAMLError, text: string): string {
   if (code === 'MULTIPLE_DOCS') return 'the file must have only one YAML document';
+  if (lineAt(text, pos[0]).includes('\u00a0')) return 'this line has a non-breaking space; type a plain one';
   return quotingAdvice(text, pos[0]) ?? message;
+}
+
+function lineAt(text: string, offset: number): string {
+  return text.slice(text.lastIndexOf('\n', offset - 1) + 1).split('\n', 1)[0] ?? '';
 }
 
 /** A rule without quotes that starts with one of YAML's indicators, or ends with a colon. */
@@ -77,8 +82,7 @@ const UNQUOTED_RULE = /\b(prefix|name): +([*&!%@`#|>{][^\s,]*|[^\s,"'[]*:(?=[\s,
 
 /** How to quote the rule in the line at `offset`, if it needs that. */
 function quotingAdvice(text: string, offset: number): string | null {
-  const [line = ''] = text.slice(text.lastIndexOf('\n', offset - 1) + 1).split('\n', 1);
-  const [, field, value] = UNQUOTED_RULE.exec(line) ?? [];
+  const [, field, value] = UNQUOTED_RULE.exec(lineAt(text, offset)) ?? [];
   if (value === undefined) return null;
   return `YAML gives ${quote(value)} a meaning of its own, so put it in quotes: ${field}: ${quote(value)}`;
 }
