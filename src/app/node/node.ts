@@ -111,13 +111,12 @@ export async function startNode(
 ): Promise<RunningNode> {
   checkExposure(settings);
   for (const warn of [warnOfAddressSpace, warnOfMemory]) warn(log);
-  const phases = new Phases();
+  const [phases, metrics] = [new Phases(), new Metrics()];
   const directory = join(settings.data, settings.id);
   const applyPolicies = await readPolicies(settings.policies, directory, log);
   const grpcModule = settings.grpc === undefined ? null : await import('../../protocols/grpc/server.ts');
   const credentials = await loadCredentials(settings, log);
   const { security } = credentials;
-  const metrics = new Metrics();
   const tokenFile = settings.tokens === undefined ? null : await TokenReloader.start(settings.tokens, log);
   phases.end('credentials');
   const backup = await openBackup(settings, log, metrics);
