@@ -72,6 +72,7 @@ export function diagnose(view: View): readonly [Finding, ...Finding[]] {
     ...nodes.flatMap(nodeFindings),
     differentPolicies(view),
     backupTrouble(view),
+    lostBackups(view),
     ...repairs(view),
     ...awaited(view),
   ].filter((finding) => finding !== null);
@@ -430,7 +431,7 @@ function differentPolicies({ nodes }: View): Finding | null {
   );
 }
 
-/** The nodes that responded and have `--backup`. Those of version 2.0 omit the field. */
+/** The nodes that responded and have `--backup`. */
 function backupsIn({ nodes }: View) {
   return nodes.flatMap((node) => (node.status?.backup ? { node, ...node.status.backup } : []));
 }
@@ -445,7 +446,19 @@ export function backupSummary(view: View): string {
       ? 'off. To turn them on, see docs/backup.md.'
       : 'off on the nodes that responded.';
   const ages = backups.filter(({ time }) => time !== null).map(({ age }) => age);
-  return ages.length === 0 ? 'none is stored yet.' : `the latest is ${elapsed(Math.min(...ages))} old.`;
+  if (ages.length > 0) return `the latest is ${elapsed(Math.min(...ages))} old.`;
+  return backups.some(({ error }) => error !== null) ? 'none is known to be usable.' : 'none is stored yet.';
+}
+
+function lostBackups(view: View): Finding | null {
+  const affected = backupsIn(view).filter(({ lost }) => lost);
+  if (affected.length === 0) return null;
+  const nodes = affected.map(({ node }) => node);
+  return warning(
+    `Stored backups of ${nameOrCount(nodes, view)} were lost within the last hour`,
+    `Some earlier times can no longer be restored from them: ${affected[0]?.lost}.`,
+    'Find out what has changed the files, and see what is left with `quorate backups LOCATION --verify`.',
+  );
 }
 
 function backupTrouble(view: View): Finding | null {

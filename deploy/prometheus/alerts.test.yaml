@@ -444,6 +444,20 @@ tests:
       - { eval_time: 15m, alertname: QuorateNodeBackupStale, exp_alerts: [] }
       - { eval_time: 16m, alertname: QuorateBackupsStale, exp_alerts: [] }
 
+  - name: One node has found its files damaged and recovered, while another's keep failing
+    interval: 1m
+    input_series:
+      - { series: 'quorate_backup_lost{instance="a"}', values: "0 1x20" }
+      - { series: 'quorate_backup_failing{instance="a"}', values: "0 1 0x19" }
+      - { series: 'quorate_backup_lost{instance="b"}', values: "0x21" }
+      - { series: 'quorate_backup_failing{instance="b"}', values: "0 1x20" }
+    promql_expr_test:
+      - eval_time: 16m
+        expr: count by (alertname, instance) (ALERTS{alertname=~".*Backup.*", alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QuorateBackupsLost", instance="a"}', value: 1 }
+          - { labels: '{alertname="QuorateBackupFailing", instance="b"}', value: 1 }
+
   - name: One node's backups fail for over an hour, while another's work and a third has none
     interval: 1m
     input_series:

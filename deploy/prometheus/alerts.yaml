@@ -281,7 +281,7 @@ groups:
         annotations:
           summary: "No node has stored a backup for {{ $value | humanizeDuration }}"
           description: Losing all nodes would lose every write since then. See "Stale backups" in docs/operations.md.
-      # A node stores nothing else while it writes a full file, which takes minutes for a large store.
+      # After a restart, a node's first file is a full one, which takes minutes for a large store.
       - alert: QuorateNodeBackupStale
         expr: quorate_backup_age_seconds > 3600
         for: 1m
@@ -289,6 +289,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has stored no backup for {{ $value | humanizeDuration }}"
           description: The cluster's backups depend on the other nodes. See "Stale backups" in docs/operations.md.
+      - alert: QuorateBackupFailing
+        expr: quorate_backup_failing == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Backups are failing on {{ $labels.instance }}"
+          description: Run `quorate status` for the cause. See "Stale backups" in docs/operations.md.
+      - alert: QuorateBackupsLost
+        expr: quorate_backup_lost == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Stored backups of {{ $labels.instance }} are missing or damaged"
+          description: Some earlier times can no longer be restored from them. See "Stale backups" in docs/operations.md.
       # Lower both thresholds if your certificates are routinely renewed with less time left.
       - alert: QuorateCertificateExpiring
         expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 21 * 86400

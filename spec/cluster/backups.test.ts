@@ -270,8 +270,10 @@ test.serial('a damaged chain changes nothing, and the time that its error names 
       errors,
       new RegExp(`(damaged|missing).*\\nThe last usable time is ${usable}.*\\nNothing was changed`),
     );
-    const listed = await quorate('backups', location, '--verify', '--json');
-    t.like({ ...listed, ...JSON.parse(listed.output) }, { code: 5, clusters: [{ to: usable }] });
+    for (const flags of [[], ['--verify']]) {
+      const listed = await quorate('backups', location, ...flags, '--json');
+      t.like({ ...listed, ...JSON.parse(listed.output) }, { code: 5, clusters: [{ to: usable }] });
+    }
   }
   t.like(await json(node, '/config'), { epoch: 0 });
   await run('restore', location, '--at', usable, ...membersOf(cluster));

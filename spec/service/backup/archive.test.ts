@@ -216,7 +216,10 @@ test('a directory has only whole files, and is created only inside one that exis
   await t.throwsAsync(archive.put('store/chain/file', Readable.from(failing())), { message: /closed/ });
   t.deepEqual(await readdir(root, { recursive: true }), ['store']);
   await archive.put('store/chain/file', Readable.from([Buffer.from('whole')]));
-  t.deepEqual(await archive.list('store/chain/'), { folders: [], files: [{ name: 'file', size: 5 }] });
+  t.like(await archive.list('store/chain/'), {
+    folders: [],
+    files: { length: 1, 0: { name: 'file', size: 5 } },
+  });
   t.is(`${await archive.read('store/chain/file', 1, 3)}`, 'hol');
   await archive.delete('store/chain/file');
   t.deepEqual(await readdir(root, { recursive: true }), ['store']);

@@ -1,7 +1,7 @@
 /** Archives for tests. */
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { gzipSync } from 'node:zlib';
+import { crc32, gzipSync } from 'node:zlib';
 import type { Backup } from '../../../src/service/api/execute.ts';
 import {
   type Archive,
@@ -22,7 +22,11 @@ export class MemoryArchive implements Archive {
   async list(folder: string): Promise<FolderContents> {
     const inside = [...this.files]
       .filter(([path]) => path.startsWith(folder))
-      .map(([path, { length }]) => ({ name: path.slice(folder.length), size: length }));
+      .map(([path, bytes]) => ({
+        name: path.slice(folder.length),
+        size: bytes.length,
+        tag: `${crc32(bytes)}`,
+      }));
     const folders = new Set(inside.flatMap(({ name }) => /^[^/]+(?=\/)/.exec(name) ?? []));
     return { folders: [...folders], files: inside.filter(({ name }) => !name.includes('/')) };
   }

@@ -1,4 +1,5 @@
 /** A merged chain equals a full export of the same snapshot, whatever has happened to the node's store in between. */
+import { tmpdir } from 'node:os';
 import test from 'ava';
 import { ticks } from '../../../src/base/limits.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
@@ -50,7 +51,7 @@ class Run {
   readonly #random: SeededRandom;
   readonly #writer = new ChainWriter(this.archive, STORE);
   /** The first has the rows for the next file. */
-  #recording = [new ChangedRows()];
+  #recording = [new ChangedRows(tmpdir())];
   /** The next steps of the coordinators that advance only once per file. */
   readonly #slowSteps: (() => void)[] = [];
   #files = 0;
@@ -93,7 +94,10 @@ class Run {
     const { core, store, time } = this.node;
     let [snapshot, outcome] = [store.snapshot(), ''];
     const [changed] = this.#recording as [ChangedRows];
-    const selection = { only: this.#files === 0 ? null : changed, next: new ChangedRows() };
+    const selection = {
+      only: this.#files === 0 ? null : ChangedRows.union([changed]),
+      next: new ChangedRows(tmpdir()),
+    };
     this.#recording = [changed, selection.next];
     const open = () => (snapshot = store.snapshot());
     core.awaitSnapshot(open, ({ type }) => {

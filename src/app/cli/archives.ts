@@ -4,7 +4,7 @@ import { quote } from '../../base/observe/quote.ts';
 import { timeIn } from '../../counter/policy/syntax.ts';
 import { type Archive, type Chain, lastOf } from '../../service/backup/archive/archive.ts';
 import { type ClusterBackups, clustersIn } from '../../service/backup/archive/catalog.ts';
-import type { Verdict } from '../../service/backup/archive/chain.ts';
+import { QUICK_BYTES, type Verdict } from '../../service/backup/archive/chain.ts';
 import { openToRestore } from '../../service/backup/archive/open.ts';
 import { EXIT_CODES } from './exit.ts';
 import { formatTime, ProgressLine, table } from './output.ts';
@@ -92,32 +92,48 @@ export async function listBackups(location: string, options: BackupsOptions): Pr
     const found = await findClusters(archive, options.cluster).catch((cause: Error) => {
       throw cause.message.startsWith('s3://') ? cause : new Error(location, { cause });
     });
-    const total = sizeOf(found.flatMap(({ chains }) => chains));
+    const all = found.flatMap(({ chains }) => chains);
+    const thorough = options.verify ? all : quickToVerify(all);
+    const total = sizeOf(thorough);
     let read = 0;
     const onFile = ({ size }: { readonly size: number }) => {
-      read += size;
-      progress.show(`verified ${bytes(read)} of ${bytes(total)}`, read / total);
+      read = Math.min(read + size, total);
+      progress.show(`verified ${bytes(read)} of ${bytes(total)}`, read / Math.max(1, total));
     };
     for (const cluster of found)
       clusters.push(
-        await reportOf(cluster, (chain) => cluster.assess(chain, options.verify === true, onFile)),
+        await reportOf(cluster, (chain) => cluster.assess(chain, thorough.includes(chain), onFile)),
       );
   } finally {
     progress.end();
     archive.close();
   }
   const isIntact = clusters.every(({ chains }) => chains.every(({ damage }) => damage === null));
-  const conclusion = !options.verify
-    ? 'The files were only listed. To read them all and check their checksums, add --verify.'
-    : isIntact
+  const conclusion = !isIntact
+    ? 'Some files are damaged or missing. The table shows only the times that are still usable.'
+    : options.verify
       ? 'All files are intact.'
-      : 'Some files are damaged or missing. The table shows only the times that are still usable.';
+      : 'A quick check found no damage. To read all files and check their checksums, add --verify.';
   console.log(
     options.json
       ? JSON.stringify({ verified: options.verify === true, clusters })
       : [...clusters.map(formatCluster), conclusion].join('\n\n'),
   );
   return isIntact ? 0 : EXIT_CODES.damaged;
+}
+
+/** Each file takes a request, and a bucket responds to this many in a few seconds. */
+const QUICK_FILES = 200;
+
+/** The latest chains, which a restore would use, as far as they take only seconds to read. */
+function quickToVerify(chains: readonly Chain[]): Chain[] {
+  const chosen: Chain[] = [];
+  for (const chain of chains.toSorted((a, b) => lastOf(b).time - lastOf(a).time)) {
+    const both = [...chosen, chain];
+    if (sizeOf(both) <= QUICK_BYTES && both.flatMap(({ files }) => files).length <= QUICK_FILES)
+      chosen.push(chain);
+  }
+  return chosen;
 }
 
 function sizeOf(chains: readonly Chain[]): number {

@@ -51,6 +51,7 @@ import { Metrics, metered } from '../../service/statistics/metrics.ts';
 import { thresholdReporter } from '../../service/statistics/policy-metrics.ts';
 import { TraceFile } from '../../service/trace/file.ts';
 import { BILLING_MESSAGE, BillingExchange } from './billing-exchange.ts';
+import { DEPARTURE_MESSAGE, Departures } from './departures.ts';
 import { checkExposure } from './exposure.ts';
 import { diskMonitor, spaceReporter } from './health.ts';
 import { readPolicies } from './policy-file.ts';
@@ -58,8 +59,6 @@ import { createService, type Service } from './service.ts';
 
 /** How often a node without a majority closes its Redis connections. */
 const ISOLATION_DISCONNECT_INTERVAL_MS = 1_000;
-/** How long a graceful shutdown waits for requests in flight. Supervisors typically kill a process after 10 s. */
-const SHUTDOWN_TIMEOUT_MS = 3_000;
 /** A slower flush is logged as a warning. A healthy disk takes about 10 ms, and a busy one about 100 ms. */
 const SLOW_FLUSH_MS = 1_000;
 /** How often the free space is checked. */
@@ -119,7 +118,7 @@ export async function startNode(
   const { security } = credentials;
   const tokenFile = settings.tokens === undefined ? null : await TokenReloader.start(settings.tokens, log);
   phases.end('credentials');
-  const backup = await openBackup(settings, log, metrics);
+  const backup = await openBackup(settings, directory, log, metrics);
   const observers = { log, metrics, phases, backup };
   const { store, damaged } = await openStore(directory, settings, observers, isEmbedded);
   const trace = openTrace(settings, store.incarnation, log);
@@ -129,13 +128,13 @@ export async function startNode(
   const links = () => service.node.links;
   const scripts = createScriptCache(links, metrics);
   const parts = { security, scripts, links, metrics, log, throttledLog: throttled(log), gate: new Gate() };
-  const billing = new BillingExchange(() => service, directory, log);
-  const linkOptions = { ...linkOptionsOf(parts, billing), log, clock: trace ?? undefined, nonce: boot };
+  const exchanges = createExchanges(() => service, directory, log);
+  const linkOptions = { ...linkOptionsOf(parts, exchanges), log, clock: trace ?? undefined, nonce: boot };
   const service: Service = createService({
     settings: bound,
     store,
     policyMetrics: metrics.policies,
-    billing,
+    billing: exchanges.billing,
     isDiskFull: () => metrics.space?.isFull === true,
     boot,
     log,
@@ -172,10 +171,9 @@ export async function startNode(
     left: left.promise,
     async stop() {
       log('info', 'stopping');
-      for (const task of [tokenFile, policyFile, backup]) task?.close();
-      await service.announceStop();
-      const cut = await servers.stop(SHUTDOWN_TIMEOUT_MS);
-      await service.node.stop();
+      for (const task of [tokenFile, policyFile]) task?.close();
+      if (hasLeft || service.node.failure !== null) backup?.close();
+      const cut = await exchanges.departures.depart(backup, servers);
       for (const timer of timers) clearInterval(timer);
       await store.close();
       if (hasLeft && settings.removedData === 'archive') await archiveDirectory(directory);
@@ -247,21 +245,27 @@ function createScriptCache(links: () => Links, metrics: Metrics): ScriptCache {
   );
 }
 
-/** The links carry the counter's commands, the messages between the script caches, what each node bills by, and its request counts. */
+function createExchanges(service: () => Service, directory: string, log: Log) {
+  return { billing: new BillingExchange(service, directory, log), departures: new Departures(service) };
+}
+
+/** The links carry the counter's commands, the messages between the script caches, what each node bills by, its request counts, and who is stopping. */
 function linkOptionsOf(
   parts: Pick<ServerParts, 'security' | 'scripts' | 'metrics' | 'throttledLog'> & { links(): Links },
-  billing: BillingExchange,
+  { billing, departures }: ReturnType<typeof createExchanges>,
 ) {
   const { security, scripts, links, metrics, throttledLog } = parts;
   const application: MeshOptions['application'] = {
     linkUp(peer) {
       billing.linkUp(peer);
+      departures.linkUp(peer);
       scripts.linkUp(peer);
       metrics.clusterHistory.linkUp(peer, links());
     },
     receive(from, message) {
       if (message.kind === BILLING_MESSAGE) billing.receive(from, message);
       else if (message.kind === HISTORY_MESSAGE) metrics.clusterHistory.receive(from, message);
+      else if (message.kind === DEPARTURE_MESSAGE) departures.receive(from, message);
       else scripts.receive(from, decodeScriptMessage(message));
     },
   };
@@ -480,9 +484,9 @@ class Servers {
   }
 
   /** Gives requests in flight `timeoutMs` to finish. Resolves with the number that were aborted. */
-  async stop(timeoutMs: number): Promise<number> {
+  async stop(timeoutMs: number, drained?: () => Promise<void>): Promise<number> {
     const others = Promise.all([this.redis?.stop(timeoutMs), this.grpc?.stop(timeoutMs)]);
-    const { cut } = await this.server.stop(timeoutMs, others);
+    const { cut } = await this.server.stop(timeoutMs, others, drained);
     const [connections = 0, calls = 0] = await others;
     this.#agent.destroy();
     return cut + connections + calls;
@@ -516,12 +520,25 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
 }
 
 /** Null without --backup. The code is loaded before the node serves, because loading the AWS SDK blocks for a while. */
-async function openBackup(settings: Settings, log: Log, metrics: Metrics): Promise<ContinuousBackup | null> {
+async function openBackup(
+  settings: Settings,
+  directory: string,
+  log: Log,
+  metrics: Metrics,
+): Promise<ContinuousBackup | null> {
   const { backup: location, backupInterval: interval, backupRetention: retention } = settings;
   if (!location) return null;
   const [archive, localPaths] = [await openArchive(location, log), ['/', settings.data]];
-  const backup = new ContinuousBackup({ archive, localPaths, interval, retention, log });
-  metrics.backup = backup;
+  const backup = await ContinuousBackup.open({
+    archive,
+    location,
+    directory,
+    localPaths,
+    interval,
+    retention,
+    log,
+  });
+  metrics.backup = backup.health;
   return backup;
 }
 

@@ -39,7 +39,7 @@ const AMPLE_BYTES = 1_024 * MIB;
 /** Both journal files are also in the page cache, and their rows in memtables. */
 const JOURNAL_SHARE = 3 / 32;
 const YOUNG_SHARE = 1 / 7;
-const [CHANGED_ROWS_SHARE, MAX_CHANGED_ROWS_BYTES] = [1 / 16, 32 * MIB];
+const [CHANGED_ROWS_SHARE, MAX_CHANGED_ROWS_BYTES] = [1 / 48, 10 * MIB];
 const CONNECTIONS_SHARE = 1 / 2;
 /** From 512 MiB on, this covers both script threads and a full script cache. */
 const LUA_SHARE = 1 / 8;
@@ -76,7 +76,7 @@ export function budgetsFor(limit: number) {
     threadScriptBytes: scaled(MAX_THREAD_SCRIPT_BYTES),
     /** The script threads and the script cache, which don't scale. If memory is short, what they take beyond this comes out of `redisBytes`. */
     luaBytes: LUA_SHARE * spare,
-    /** Each of the two sets of names that continuous backups keep. The maximum fits about 400,000. */
+    /** Each table of changed names, of which continuous backups keep two to six. The maximum fits about 150,000. */
     changedRowsBytes: Math.min(MAX_CHANGED_ROWS_BYTES, CHANGED_ROWS_SHARE * spare),
     /** The heap that parses the policy file. A node that is starting has no load to leave room for. */
     parserMib: { start: parserMib(spare), reload: parserMib(spare / 2) },

@@ -144,10 +144,14 @@ export class HttpServer {
   /**
    * Stops accepting connections and waits up to `boundMs` for requests in flight. Returns how many were
    * aborted. Upgraded connections don't delay that. They stay open until then, and until `others` settles,
-   * because the requests on every port need the peer links.
+   * because the requests on every port need the peer links. Then `drained` is their last user.
    */
-  stop(boundMs: number, others?: Promise<unknown>): Promise<{ readonly cut: number }> {
-    this.#stopping ??= this.#stopWithin(boundMs, others);
+  stop(
+    boundMs: number,
+    others?: Promise<unknown>,
+    drained = async () => {},
+  ): Promise<{ readonly cut: number }> {
+    this.#stopping ??= this.#stopWithin(boundMs, others, drained);
     return this.#stopping;
   }
 
@@ -221,6 +225,7 @@ export class HttpServer {
   async #stopWithin(
     boundMs: number,
     others: Promise<unknown> | undefined,
+    drained: () => Promise<void>,
   ): Promise<{ readonly cut: number }> {
     // The port closes first, because each response from now on makes its client reconnect.
     const closed = new Promise((resolve) => this.#server.close(resolve));
@@ -234,6 +239,7 @@ export class HttpServer {
     const deadline = AbortSignal.timeout(boundMs);
     while (this.#connections.unfinished > 0 && !deadline.aborted) await pause(TICK_MS);
     await Promise.allSettled([others]);
+    await drained();
     const cut = this.#connections.unfinished;
     for (const socket of this.#sockets) socket.destroy();
     await closed;

@@ -94,10 +94,14 @@ export interface AllOrNothing {
   readonly holdId?: string;
 }
 
-/** A set of rows: counters by name, and entries by `entryKey`. Both are listed in byte order. */
-export interface RowNames {
+/** Takes the names of rows: counters by name, and entries by `entryKey`. */
+export interface RowSink {
   addCounter(name: string): void;
   addEntry(key: string): void;
+}
+
+/** A set of rows. Both kinds are listed in byte order. */
+export interface RowNames extends RowSink {
   counters(): Iterable<string>;
   entries(): Iterable<string>;
 }
@@ -110,7 +114,7 @@ export interface RowSelection {
   /** The rows to export, or null for all. A row that a full export would leave out gets a record that says `removed`. */
   readonly only: RowNames | null;
   /** The rows for the next file. */
-  readonly next: RowNames;
+  readonly next: RowSink;
 }
 
 export type BackupRequest =

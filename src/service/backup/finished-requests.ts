@@ -11,7 +11,7 @@ import { applyKeyed } from '../../counter/entries/keys.ts';
 import { type CounterState, valueIn } from '../../counter/state/state.ts';
 import { latestValue, type Value, withoutUnfinished } from '../../counter/value.ts';
 import type { PartReply, Send } from '../api/attempt.ts';
-import type { RowNames } from '../api/execute.ts';
+import type { RowSink } from '../api/execute.ts';
 import { recover } from '../api/recovery.ts';
 
 /**
@@ -71,7 +71,7 @@ export class FinishedRequests {
   }
 
   /** Adds the rows that `finish` has changed to `names`. */
-  addChangedTo(names: RowNames): void {
+  addChangedTo(names: RowSink): void {
     for (const counter of this.#values.keys()) names.addCounter(counter);
     for (const key of this.#entries.keys()) names.addEntry(key);
   }

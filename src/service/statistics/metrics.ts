@@ -99,14 +99,16 @@ export class ScriptMetrics {
   readonly misses = { fetched: 0, 'not-found': 0 };
 }
 
-/** How this node's continuous backups have fared since it started. */
+/** How this node's continuous backups fare. The counts are since it started. */
 export interface BackupStats {
-  /** That of the latest snapshot in the archive, as Unix time in milliseconds. Null until one is stored. */
+  /** The latest backup has every write that was acknowledged before this Unix time in milliseconds. Null if none is known to be usable. */
   readonly time: number | null;
   /** The seconds since that snapshot or, without one, since the node started. */
   readonly age: number;
   /** Why the latest attempt has failed, or null if it hasn't. */
   readonly error: string | null;
+  /** Which stored backups have turned out to be missing or damaged, or null if none have in the last hour. */
+  readonly lost: string | null;
   readonly failures: number;
   /** The compressed size of the files that were stored. */
   readonly bytes: number;

@@ -356,12 +356,13 @@ const status = {
               time: { type: ['string', 'null'], format: 'date-time' },
               age: { type: 'number' },
               error: { type: ['string', 'null'] },
+              lost: { type: ['string', 'null'] },
             }),
             type: ['object', 'null'],
             description:
-              "Null without `--backup`. `time` is that of the node's latest stored backup, or null if it has stored none since it started. " +
-              '`age` is the seconds since that backup, or since the start. `error` says why the latest attempt failed, if it did. ' +
-              'Nodes of version 2.0 omit this field.',
+              "Null without `--backup`. The node's latest backup has every write that got a 200 before `time`, which is null if it knows of no usable one. " +
+              '`age` is the seconds since that backup, or since the start. `error` says why the latest file failed or was skipped, if it did. ' +
+              '`lost` says which stored backups the node has found missing or damaged in the last hour, if any.',
           },
           rejectedBy: { ...TEXT, description: 'The member that has rejected this node.' },
           awaitsRepair: {

@@ -355,9 +355,19 @@ function backupMetrics({ backup }: Metrics): readonly Metric[] {
       "Time since the node's latest stored backup or, without one, since it started.",
       backup?.age ?? [],
     ),
+    gauge(
+      'quorate_backup_failing',
+      '1 if the latest backup file that was due has failed or was skipped.',
+      backup === null ? [] : Number(backup.error !== null),
+    ),
+    gauge(
+      'quorate_backup_lost',
+      '1 for an hour after the node has found stored backups missing or damaged.',
+      backup === null ? [] : Number(backup.lost !== null),
+    ),
     counter(
       'quorate_backup_failures_total',
-      'Total number of failed attempts to store a backup.',
+      'Total number of backup files that failed or were skipped.',
       backup?.failures ?? [],
     ),
     counter(

@@ -87,6 +87,7 @@ export function statusOf(
       /** In seconds. */
       age: backup.age,
       error: backup.error,
+      lost: backup.lost,
     },
     ...service.configuration(),
     ...service.stats(),

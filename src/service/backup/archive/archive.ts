@@ -7,6 +7,7 @@
  *     STORE-ID/20270104T120000.000Z/20270104T120000.000Z.ndjson.gz
  *     STORE-ID/20270104T120000.000Z/20270104T120100.000Z.ndjson.gz
  */
+import { createHash } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import type { Log } from '../../../base/observe/log.ts';
 
@@ -40,6 +41,11 @@ export interface BucketOptions {
 export interface Archive {
   /** Rejects if the location is wrong. Only a node calls it, because it creates a directory that is missing. */
   prepare(): Promise<void>;
+  /**
+   * For a directory: where its file system is mounted. `prepare` sets it. From then on, `prepare` and `put` reject with a
+   * NotMounted while that file system is gone.
+   */
+  mountPoint?: string | undefined;
   /** Whether the location is on the same file system as one of these local paths. Only a directory can be. */
   sharesFileSystemWith?(paths: readonly string[]): Promise<boolean>;
   /** `folder` is empty for the top level, and otherwise ends with a slash. One that doesn't exist is empty. */
@@ -52,6 +58,10 @@ export interface Archive {
   delete(path: string): Promise<void>;
   /** Closes the connections. */
   close(): void;
+}
+
+export class NotMounted extends Error {
+  override readonly name = 'NotMounted';
 }
 
 export interface ArchivedFile {
@@ -78,6 +88,7 @@ export interface Chain {
 }
 
 const EXTENSION = '.ndjson.gz';
+const FINGERPRINT_DIGITS = 16;
 const STORE_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const STAMP = /^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)$/;
 
@@ -125,6 +136,12 @@ export async function filesOf(archive: Archive, chain: Omit<Chain, 'files'>): Pr
     }))
     .filter(({ time }) => Number.isFinite(time))
     .sort((a, b) => a.time - b.time);
+}
+
+/** A hash of the files' times and sizes. Each header has that of the files before it, so one header reveals a lost or cut file. */
+export function fingerprintOf(files: readonly Pick<ArchivedFile, 'time' | 'size'>[]): string {
+  const listing = files.map(({ time, size }) => `${time} ${size}\n`).join('');
+  return createHash('sha256').update(listing).digest('hex').slice(0, FINGERPRINT_DIGITS);
 }
 
 export function hasFullFile({ start, files }: Chain): boolean {

@@ -9,7 +9,7 @@ import {
   lastOf,
   storesIn,
 } from './archive.ts';
-import { foundersIn, headerOf, type Verdict, verifyChain } from './chain.ts';
+import { foundersIn, headerOf, seemsIntact, type Verdict, verifyChain } from './chain.ts';
 
 /** Node IDs are random UUIDs, so this many digits tell the clusters apart. */
 const ID_DIGITS = 8;
@@ -96,9 +96,11 @@ export class ClusterBackups {
     return null;
   }
 
-  /** How much of `chain` to list as usable. Unless `isThorough`, it is read only if the listing has raised a doubt. */
+  /** How much of `chain` to list as usable. Unless `isThorough`, it is read only if a quick look has raised a doubt. */
   async assess(chain: Chain, isThorough: boolean, onFile?: (file: ArchivedFile) => void): Promise<Verdict> {
-    if (!isThorough && !chain.files.some(({ isDoubtful }) => isDoubtful)) return byNames(chain);
+    const isTrusted = !isThorough && !chain.files.some(({ isDoubtful }) => isDoubtful);
+    if (isTrusted && (await seemsIntact(this.#archive, chain)))
+      return { intact: chain.files.length, damage: null };
     const { intact, damage } = await this.verify(chain, onFile);
     // Gaps are normal in a chain that was pruned, while a lifecycle rule is removing its old versions.
     const isExpiring =
@@ -116,12 +118,6 @@ export class ClusterBackups {
     this.#verdicts.set(path, verdict);
     return verdict;
   }
-}
-
-/** What the names of a chain's files reveal. */
-function byNames(chain: Chain): Verdict {
-  if (hasFullFile(chain)) return { intact: chain.files.length, damage: null };
-  return { intact: 0, damage: `the file before ${chain.files[0]?.path} is missing` };
 }
 
 /**

@@ -6,7 +6,14 @@ import { MAX_BACKUP_LINE_BYTES } from '../../../base/limits.ts';
 import { compareNames, upperBound } from '../../../consensus/register/name-order.ts';
 import { BACKUP_FORMAT, type BackupHeader, headerIn, InvalidBackup } from '../file.ts';
 import { jsonLine } from '../records.ts';
-import type { Archive, ArchivedFile, Chain } from './archive.ts';
+import {
+  type Archive,
+  type ArchivedFile,
+  type Chain,
+  fingerprintOf,
+  hasFullFile,
+  lastOf,
+} from './archive.ts';
 
 /**
  * Files are read in ranges, because hundreds of downloads that stay open would time out while a slow restore reads the others.
@@ -14,6 +21,8 @@ import type { Archive, ArchivedFile, Chain } from './archive.ts';
  */
 const RANGE_BYTES = { total: 4_194_304, min: 16_384 };
 const PIECE_BYTES = 65_536;
+/** Reading and verifying this much takes a few seconds. */
+export const QUICK_BYTES = 8_388_608;
 
 /** The fields of a line that merging needs. The parser of the merged backup validates the rest. */
 interface Line {
@@ -161,6 +170,23 @@ export async function verifyChain(
     onFile?.(file);
   }
   return { intact: files.length, damage: null };
+}
+
+/**
+ * Whether no file is missing or has another size than it was stored with. It reads only the last file, whose header has a
+ * fingerprint of the others, unless it is from version 2.1.
+ */
+export async function seemsIntact(archive: Archive, chain: Chain): Promise<boolean> {
+  if (!hasFullFile(chain) || chain.files.some(({ size }) => size === 0)) return false;
+  const last = lastOf(chain);
+  const isSmall = last.size <= QUICK_BYTES;
+  const reader = new FileReader(archive, last, isSmall ? RANGE_BYTES.total : RANGE_BYTES.min);
+  const inspect = async () => {
+    const { listing } = await reader.header();
+    while (isSmall && !reader.isAtTrailer) await reader.next();
+    return listing === undefined || listing === fingerprintOf(chain.files.slice(0, -1));
+  };
+  return unlessInvalid(inspect(), () => false).finally(() => reader.close());
 }
 
 /**

@@ -1,25 +1,27 @@
 /** An archive in a directory, which is usually mounted from another machine. */
 import { constants } from 'node:fs';
-import { access, chmod, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
+import { access, chmod, mkdir, open, readdir, realpath, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
 import { PRIVATE_MODE } from '../../../base/runtime/private-file.ts';
 import { syncDirectory } from '../../../consensus/store/directory.ts';
 import { Watchdog } from '../../../consensus/store/watchdog.ts';
-import type { Archive, FolderContents } from './archive.ts';
+import { type Archive, type FolderContents, NotMounted } from './archive.ts';
 
 /** An operation that takes longer than this fails. */
 const TIMEOUT_MS = 20_000;
 /** A file is flushed in steps of this size. One large flush could time out, or delay the journal's if they share a disk. */
 const BYTES_PER_FLUSH = 4_194_304;
-/** The file in a store's folder that is being written. The name is fixed, so the next file replaces what a crash has left. */
-const PART = 'upload.part';
+/** The files in a store's folder that are being written. The names are fixed, so the next file replaces what a crash has left. */
+const PARTS = ['upload.part', 'upload-2.part'];
 const MODES = { location: 0o700, folder: 0o770, sharedFile: 0o660 };
 /** Files are private, unless the operator has given the location to a group with this bit, for nodes whose user IDs differ. */
 const SETGID = 0o2000;
 
 export class DirectoryArchive implements Archive {
+  mountPoint: string | undefined;
   readonly #root: string;
+  readonly #freeParts = [...PARTS];
   readonly #watchdog: Watchdog;
   /** Settles once the last operation has really ended, even if it has timed out before. */
   #idle: Promise<unknown> = Promise.resolve();
@@ -37,6 +39,7 @@ export class DirectoryArchive implements Archive {
   /** It doesn't create the parent too, because a missing one is more likely a typo, or a file system that isn't mounted. */
   prepare(): Promise<void> {
     return this.#run(async () => {
+      await this.#expectMount();
       await mkdir(this.#root, MODES.location).then(
         () => syncDirectory(dirname(this.#root)),
         unless('EEXIST'),
@@ -61,7 +64,8 @@ export class DirectoryArchive implements Archive {
     for (const { name } of found.filter((one) => one.isFile())) {
       // Its node may have just pruned or renamed it.
       const stats = await this.#run(() => stat(join(directory, name))).catch(unless('ENOENT'));
-      if (stats !== undefined) files.push({ name, size: stats.size });
+      if (stats !== undefined)
+        files.push({ name, size: stats.size, tag: `${stats.mtimeMs} ${stats.ctimeMs}` });
     }
     return { folders: found.filter((one) => one.isDirectory()).map(({ name }) => name), files };
   }
@@ -69,7 +73,9 @@ export class DirectoryArchive implements Archive {
   async put(path: string, content: Readable): Promise<void> {
     const target = join(this.#root, path);
     const [chain, store] = [dirname(target), dirname(dirname(target))];
-    const part = join(store, PART);
+    const name = this.#freeParts.shift();
+    if (name === undefined) throw new Error(`${this.#root} is still busy with earlier files`);
+    const part = join(store, name);
     try {
       await this.#createFolder(store);
       await this.#write(part, content);
@@ -79,6 +85,8 @@ export class DirectoryArchive implements Archive {
       // On a full disk, this frees the space for the next attempt.
       await this.#run(() => rm(part, { force: true })).catch(() => {});
       throw error;
+    } finally {
+      this.#freeParts.unshift(name);
     }
   }
 
@@ -106,9 +114,20 @@ export class DirectoryArchive implements Archive {
   }
 
   #createFolder(folder: string): Promise<void> {
-    return this.#run(() =>
-      mkdir(folder, MODES.folder).then(() => syncDirectory(dirname(folder)), unless('EEXIST')),
-    );
+    return this.#run(async () => {
+      await this.#expectMount();
+      await mkdir(folder, MODES.folder).then(() => syncDirectory(dirname(folder)), unless('EEXIST'));
+    });
+  }
+
+  /** An empty mount point takes files like any other directory. A device's number changes with each mount, but its path doesn't. */
+  async #expectMount(): Promise<void> {
+    const [expected, found] = [this.mountPoint, await mountPointOf(this.#root)];
+    if (expected !== undefined && expected !== found && expected.startsWith(join(found, '/')))
+      throw new NotMounted(
+        `${expected} is not mounted, so ${this.#root} is not where the earlier backups are`,
+      );
+    this.mountPoint = found;
   }
 
   async #write(path: string, content: AsyncIterable<Buffer>): Promise<void> {
@@ -144,6 +163,15 @@ export class DirectoryArchive implements Archive {
     this.#idle = result.then(recover, recover);
     return this.#watchdog.guard(result);
   }
+}
+
+/** The top directory of the file system that has `path`, or that would have it if it were created. */
+async function mountPointOf(path: string): Promise<string> {
+  let at = await realpath(path).catch(unless('ENOENT'));
+  if (at === undefined) return mountPointOf(dirname(path));
+  const { dev } = await stat(at);
+  while (at !== dirname(at) && (await stat(dirname(at))).dev === dev) at = dirname(at);
+  return at;
 }
 
 /** A handler that ignores the errors with this code, and rethrows all others. */
