@@ -40,7 +40,7 @@ const PURE_PACKAGES = ['ipaddr.js', 'node:buffer', 'node:net', 'temporal-polyfil
 
 /** Code that the simulator runs. It receives its clock, its random numbers and its I/O as arguments. */
 const DETERMINISTIC =
-  /^(service\/counter-core|service\/api\/(entry-lists|history-reads|horizon)|consensus\/(engine\/.*|sync\/.*|store\/store|core|membership\/(members|next-configuration)))\.ts$/;
+  /^(service\/counter-core|service\/api\/(entry-lists|history-reads|horizon|sweeper)|consensus\/(engine\/.*|sync\/.*|store\/store|core|membership\/(members|next-configuration)))\.ts$/;
 
 /** A quoted word, such as the durability 'process', is not a global. A given time can be converted to a date. */
 const IMPURE =
@@ -153,6 +153,7 @@ test('nothing above `execute` sees a vote or a ballot', (t) => {
     'api/horizon.ts',
     'api/reasons.ts',
     'api/slot.ts',
+    'api/sweeper.ts',
     'backup/export.ts',
   ].map((path) => `service/${path}`);
   const above = PARTS.slice(0, PARTS.indexOf('service/api') + 1).filter(

@@ -190,34 +190,45 @@ test.serial(
   },
 );
 
-test.serial('a customer who was active after an erase comes back as the guide describes', async (t) => {
+test.serial('a customer who keeps calling after an erase comes back as the guide describes', async (t) => {
   const location = await temporaryDirectory(t);
-  const { node, run } = await single(t, location);
+  const { nodes } = await (await spawn(t, 3, location)).configure();
+  const [node, , dead] = nodes as [NodeProcess, NodeProcess, NodeProcess];
   const name = 'api:acme';
-  const block = (key: string) =>
-    quorate('override', 'set', name, 'abuse', '--blocked', '--key', key, '--node', node.node);
-  await run('add', name, '9');
+  const run = async (...args: string[]) =>
+    t.like(await quorate(...args, '--node', node.node), { code: 0 }, args.join(' '));
+  const webhooks = async () => {
+    await run('override', 'set', name, 'abuse', '--cap', 'max=100000', '--key', 'first');
+    t.like(await node.request('PUT', `/counter/${name}/credits/pi_1`, '5000'), { status: 200 });
+  };
+  await node.request('PUT', `/counter/${name}/plan`, '{"plan": "pro"}');
+  await node.request('POST', `/counter/${name}`, '90');
   // `quorate activity` prints whole seconds, so the backup must be at least a second older than the erase.
   const backedUpAt = Date.parse(await nextBackup(node));
   await eventually(
     'a later backup',
     async () => Date.parse(await nextBackup(node)) > backedUpAt + 1_000 || null,
   );
-  t.like(await block('first'), { code: 0, errors: '' });
+  await webhooks();
   await run('reset', name, '--erase');
-  await run('add', name, '3');
-
-  const at = timeOf(new Date(backedUpAt + 1_000));
-  await run('import', location, '--at', at, '--counter', name, '--overwrite');
-  // The backup leaves only 1 of the allowance, so an ordinary increment would be rejected.
-  await run('hold', 'place', name, 'after-erase', '1');
-  await run('hold', 'commit', name, 'after-erase', '3', '--force');
-  t.like(await json(node, `/counter/${name}/usage`), { periods: [{ used: '12' }] });
-
-  t.regex((await block('first')).errors, /^Warning: this key was used before, so nothing was changed/);
-  t.like(await json(node, `/counter/${name}/plan`), { overrides: { length: 0 } });
-  t.like(await block('second'), { code: 0, errors: '' });
-  t.like(await json(node, `/counter/${name}/plan`), { overrides: [{ id: 'abuse' }] });
+  await dead.stop('SIGKILL');
+  const load = { counted: 0, isRunning: true };
+  const calls = (async () => {
+    for (let turn = 0; load.isRunning; turn += 1)
+      if ((await settle([node], [`POST /counter/${name}`, '1', `call-${turn}`])).status === 200)
+        load.counted += 1;
+  })();
+  await eventually('the customer has called', async () => load.counted > 0 || null);
+  for (const _ of ['once', 'again'])
+    await run('import', location, '--at', timeOf(new Date(backedUpAt + 1_000)), '--counter', name);
+  load.isRunning = false;
+  await calls;
+  t.like(await json(node, `/counter/${name}/usage`), {
+    periods: [{ plan: 'pro', used: `${90 + load.counted}` }],
+  });
+  await webhooks();
+  t.like(await json(node, `/counter/${name}/plan`), { plan: 'pro', overrides: [{ id: 'abuse' }] });
+  t.like(await json(node, `/counter/${name}/credits`), { left: '5000' });
 });
 
 test.serial('a restore advances the IDs once, and never chooses between two clusters', async (t) => {

@@ -337,6 +337,19 @@ export const FEATURES: readonly Feature[] = [
       [/^200 .*"left":"30"/, 'DELETE /counter/org:prepaid/credits/bought'],
     ],
   },
+  {
+    name: 'requests that an import has undone',
+    since: 6,
+    requests: [
+      ['POST /counter/undone', '3', 'lost'],
+      ['GET /counter/undone/consistent_value'],
+      [
+        'POST /import',
+        '{"counters":[{"name":"undone","value":"1"}],"overwrite":true,"times":{"takenAt":0,"lastEntryAt":0}}',
+      ],
+    ],
+    checks: [[/^200 4$/, 'POST /counter/undone', '3', 'lost']],
+  },
 ];
 
 /** These depend on the node that responds, or on the very millisecond. */

@@ -9,6 +9,7 @@ import {
 import { ASSERTION_MUTANTS } from './of-assertions.ts';
 import { COUNTERS_MUTANTS } from './of-counters.ts';
 import { ENTRIES_MUTANTS, SCRIPTED_ENTRIES_MUTANTS } from './of-entries.ts';
+import { IMPORT_MUTANTS, SWEEP_MUTANTS } from './of-erasures.ts';
 import { HISTORY_ENTRY_MUTANTS, SCRIPTED_HISTORY_ENTRY_MUTANTS } from './of-history-entries.ts';
 import { MEMBERS_MUTANTS } from './of-members.ts';
 import { OPERATIONS_MUTANTS } from './of-operations.ts';
@@ -75,4 +76,6 @@ export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [
   ...SCRIPTED_HISTORY_ENTRY_MUTANTS,
   ...SCRIPTED_ACCOUNTS_MUTANTS,
   ...SCRIPTED_PARTIAL_MUTANTS,
+  ...SWEEP_MUTANTS,
+  ...IMPORT_MUTANTS,
 ];

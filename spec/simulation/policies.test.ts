@@ -43,6 +43,7 @@ test(`${SEEDS.length} seeds: every write uses the current plan, and is on one li
     'skipped',
     'billed',
     'purged',
+    'erase forgotten',
     'crash',
     'cut',
     'wall clock',

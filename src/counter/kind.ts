@@ -4,6 +4,7 @@
  */
 
 import type { ByteReader, ByteWriter } from '../base/bytes.ts';
+import type { Entry } from '../consensus/register/recent-entries.ts';
 import type { Change } from './entries/change.ts';
 import type { Content, Key } from './entries/entry.ts';
 import type { Bounds } from './limits/bounds.ts';
@@ -124,4 +125,6 @@ export interface EntryOutcome {
   readonly isReplay?: boolean;
   /** What it adds to the activity, if the operation has an author. */
   readonly change?: Change | null | undefined;
+  /** In place of `write`: each of these entries expires at `expiryOf` it, if it exists and that is earlier. */
+  readonly shortens?: { readonly ids: readonly string[]; expiryOf(entry: Entry): number };
 }

@@ -31,11 +31,13 @@ import { getHold } from './ops/get-hold.ts';
 import { grant } from './ops/grant.ts';
 import { hold } from './ops/hold.ts';
 import { ifUnchanged } from './ops/if-unchanged.ts';
+import { merge } from './ops/merge.ts';
 import { resizeHold } from './ops/resize-hold.ts';
 import { restore } from './ops/restore.ts';
 import { restoreEntry } from './ops/restore-entry.ts';
 import { revoke } from './ops/revoke.ts';
 import { type SetValue, set } from './ops/set.ts';
+import { sweep } from './ops/sweep.ts';
 import { voidHold } from './ops/void-hold.ts';
 import type { OperationResult } from './result.ts';
 import { isSameValue, NOTHING, type Value, valueAt } from './value.ts';
@@ -47,6 +49,7 @@ const KINDS = {
   delete: remove,
   get,
   restore,
+  merge,
   assign,
   erase,
   'if-unchanged': ifUnchanged,
@@ -63,6 +66,7 @@ const ENTRY_KINDS = {
   'restore-entry': restoreEntry,
   grant,
   revoke,
+  sweep,
 };
 
 export type Operation = ReturnType<(typeof KINDS)[keyof typeof KINDS]['decode']>;

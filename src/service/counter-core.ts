@@ -1,9 +1,10 @@
 import { OPERATIONS_PER_BATCH, URGENT_HEADROOM } from '../base/limits.ts';
 import type { RoundOptions } from '../consensus/core.ts';
 import { Core, type CoreOptions, type CoreStats } from '../consensus/core.ts';
-import type { EntryRow } from '../consensus/register/recent-entries.ts';
+import { type EntryRow, finalFloor } from '../consensus/register/recent-entries.ts';
 import type { SurveyReply } from '../consensus/sync/snapshots.ts';
 import type { OperationReply } from '../counter/batching/operation-reply.ts';
+import { NAMESPACES } from '../counter/entries/entry.ts';
 import { COUNTER_MACHINE, stateIn } from '../counter/machine.ts';
 import { type BatchedOperation, isUrgent, type Operation, setsExpiry } from '../counter/operation.ts';
 import { GET } from '../counter/ops/get.ts';
@@ -14,6 +15,7 @@ import { type HistoryDone, HistoryReads } from './api/history-reads.ts';
 import { Horizon } from './api/horizon.ts';
 import { Recovery } from './api/recovery.ts';
 import type { CounterCoreReply, CounterDone } from './api/replies.ts';
+import { Sweeper } from './api/sweeper.ts';
 
 export interface CounterCoreOptions extends Omit<CoreOptions, 'machine'> {
   report?(counter: string, event: CounterWarning): void;
@@ -32,13 +34,19 @@ const NO_TIME = { type: 'no time' } as const;
 
 /**
  * The core with Quorate's state machine. It adds what replication knows nothing of: operations and transactions, reads that
- * notice an expiry, lists of entries, and the recovery of abandoned all-or-nothing requests.
+ * notice an expiry, lists of entries, the recovery of abandoned all-or-nothing requests, and sweeps.
  */
 export class CounterCore extends Core<CounterTypes, OperationReply> {
   readonly #entryLists = new EntryLists(this.engine);
   readonly #historyReads = new HistoryReads(this.engine);
   readonly #horizon = new Horizon(this.engine, this.snapshots);
   readonly #recovery: Recovery;
+  readonly #sweeper = new Sweeper({
+    engine: this.engine,
+    isActive: () => this.isLeader && this.hasMajority && this.environment.isSynchronized,
+    send: (counter, operation, done) =>
+      this.enqueue(counter, operation, this.rejection(), (reply) => done(reply.type === 'applied')),
+  });
 
   constructor(options: CounterCoreOptions) {
     super({ ...options, machine: COUNTER_MACHINE });
@@ -51,6 +59,7 @@ export class CounterCore extends Core<CounterTypes, OperationReply> {
 
   protected override ticked(): void {
     this.#recovery.tick();
+    this.#sweeper.tick();
     this.#historyReads.tick();
   }
 
@@ -60,7 +69,7 @@ export class CounterCore extends Core<CounterTypes, OperationReply> {
   }
 
   protected override mayPurge(row: EntryRow): boolean {
-    return this.#horizon.mayPurge(row);
+    return this.#sweeper.mayPurge(row) && this.#horizon.mayPurge(row);
   }
 
   override get stats(): CounterCoreStats {
@@ -162,6 +171,17 @@ export class CounterCore extends Core<CounterTypes, OperationReply> {
   /** The latest state that this node knows to be chosen, even if it isn't durable yet. Null if the store has failed. */
   peek(counter: string): CounterState | null {
     return this.engine.attempt(() => visibleState(stateIn(this.counters.chosen(counter)), this.closed));
+  }
+
+  /** False if this node knows of no key, hold, grant or erase of the counter. It needs no message, unlike a listing. */
+  mayHaveEntries(counter: string): boolean {
+    const { key, hold, grant, erase } = NAMESPACES;
+    const hasRow = (prefix: string) =>
+      this.engine.entries.page(prefix, 1).rows.some((row) => (row.counter + row.id).startsWith(prefix));
+    const find = () =>
+      finalFloor(stateIn(this.counters.chosen(counter)).entries) !== null ||
+      [key, hold, grant, erase].some((namespace) => hasRow(counter + namespace));
+    return this.engine.attempt(find) ?? true;
   }
 
   /**

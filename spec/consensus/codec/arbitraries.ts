@@ -381,6 +381,10 @@ export const content: fc.Arbitrary<Content> = fc.oneof(
   fc.record({ type: fc.constant('response'), digest, number: natural, time, result }),
   fc.record({ type: fc.constant('grant'), ...grant, id: fc.option(text), time, tag, revoked: orUnlimited }),
   fc.record({ type: fc.constant('activity'), time, sequence: natural, ...author, change: text }),
+  fc.record({
+    type: fc.constant('undone'),
+    spans: fc.array(fc.record({ after: time, before: time, backup: time }), { maxLength: 16 }),
+  }),
   fc
     .record({
       type: fc.constant('hold'),
@@ -488,6 +492,12 @@ export const operations: Generators<Operation> = {
     { type: fc.constant('restore'), value, overwrite: fc.boolean(), assignment: fc.string() },
     { requiredKeys: ['type', 'value', 'overwrite'] },
   ),
+  merge: fc.record({
+    type: fc.constant('merge'),
+    value,
+    assignment: fc.string(),
+    recharge: fc.option(fc.record({ interim: fc.option(fc.constant('free')), plan: planBounds })),
+  }),
 };
 const ttl = fc.nat(MAX_HOLD_TTL_MS);
 export const entryOperations: Generators<EntryOperation> = {
@@ -557,6 +567,7 @@ export const entryOperations: Generators<EntryOperation> = {
     expiresAt: time,
     overwrite: fc.boolean(),
   }),
+  sweep: fc.record({ type: fc.constant('sweep'), time, ids: fc.array(entryId, { maxLength: 16 }) }),
 };
 const operation: fc.Arbitrary<Operation> = fc.oneof(...Object.values(operations));
 export const key: fc.Arbitrary<Key> = fc.record(

@@ -21,7 +21,7 @@ test('an export streams a backup file, and then releases its snapshot', async (t
   const { status, text, headers } = await ask(port, 'GET', '/export');
   t.is(status, 200);
   t.deepEqual(await recordsIn(text), records);
-  t.regex(text, /^\{"format":"quorate-backup","version":5,.*"source":"10.0.0.1",.*"horizon":9,/);
+  t.regex(text, /^\{"format":"quorate-backup","version":6,.*"source":"10.0.0.1",.*"horizon":9,/);
   t.like(headers, { 'counter-consistency': 'linearizable', 'counter-unreachable': '10.0.0.3' });
   await closed.promise;
   const local = await ask(port, 'GET', '/export?consistency=local');

@@ -106,7 +106,7 @@ test('a backup of version 1 is still read', async (t) => {
 });
 
 test('unsupported versions and other file types get their own error codes', async (t) => {
-  t.is(await defectOf(sealed(header.replace('"version":5', '"version":6'), first)), 'unsupported-version');
+  t.is(await defectOf(sealed(header.replace('"version":6', '"version":7'), first)), 'unsupported-version');
   t.is(await defectOf(first), 'not-a-backup');
   t.is(await defectOf('<html>\n'), 'not-a-backup');
   t.is(await defectOf(Buffer.of(0x1f, 0x8b, 8)), 'not-a-backup');

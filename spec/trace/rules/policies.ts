@@ -59,7 +59,7 @@ export function checkTransition(
     'only an assignment, an erase or an import changes the plan',
     () => `"${before.assignment}" became "${after.assignment}"`,
   );
-  if (operations.some(({ type }) => type === 'restore' || type === 'erase')) return;
+  if (operations.some(({ type }) => type === 'restore' || type === 'merge' || type === 'erase')) return;
   const [had, has] = [creditsLeft(before.account, 0), creditsLeft(after.account, 0)];
   demand(
     has <= had || operations.some((one) => one.type === 'grant' || refunds(one)),

@@ -7,6 +7,7 @@ import { quote } from '../../base/observe/quote.ts';
 import { tryParseJson } from '../../consensus/codec/configuration.ts';
 import { loadPolicies } from '../../counter/policy/reload.ts';
 import { checkSubscription, type OnInvalid } from '../../service/backup/convert.ts';
+import type { BackupTimes } from '../../service/backup/live-import.ts';
 import {
   type BackupRecord,
   type CounterRecord,
@@ -15,7 +16,7 @@ import {
   jsonLine,
   RestoreResult,
 } from '../../service/backup/records.ts';
-import { Erasures } from './erasures.ts';
+import { Erasures, Marks } from './erasures.ts';
 import { CommandFailure, EXIT_CODES } from './exit.ts';
 import { Failover } from './failover.ts';
 import { OneCluster } from './members.ts';
@@ -25,9 +26,10 @@ import {
   openVerified,
   printAge,
   type Summary,
+  sameSelection,
   warnOfGaps,
 } from './open-backup.ts';
-import { formatCounters, formatEntries, formatRecords, ProgressLine } from './output.ts';
+import { formatCounters, formatEntries, formatRecords, formatTime, ProgressLine } from './output.ts';
 import { expectOk, isInDoubt, NoResponseError, requestNode, withRetries } from './request.ts';
 import { type CounterFate, RestoredCounters } from './restored-counters.ts';
 import type { Target, Targets } from './targets.ts';
@@ -46,8 +48,8 @@ export interface ImportOptions extends BackupSelection {
 
 /** Target size of the records in one request. nginx rejects bodies above 1 MB by default. */
 const REQUEST_BYTES = 524_288;
-/** The maximum number of conflicts listed in the summary. */
-const CONFLICTS_SHOWN = 10;
+/** The maximum number of conflicts, and of erased customers, that the summary lists. */
+const EXAMPLES_SHOWN = 10;
 
 /**
  * Resolves with the exit code. Rejects with a CommandFailure of kind `unknown` if part of the backup may have been imported. Any
@@ -95,8 +97,9 @@ const warnOfInvalid: OnInvalid = (name, reason) =>
   console.error(`Warning: the subscription of ${quote(name)} is no longer valid: ${reason}.`);
 
 /** Sends all records to the cluster, and prints a summary. Resolves with the output of `--json`. */
-export async function sendBackup({ records: read, summary }: OpenBackup, options: ImportOptions) {
-  const restore = new Restorer(options, new RestoredCounters(summary.counters, read()));
+export async function sendBackup(backup: OpenBackup, options: ImportOptions) {
+  const { records: read, summary, times } = backup;
+  const restore = new Restorer(options, times, new RestoredCounters(summary.counters, read()));
   const progress = new ProgressLine();
   const total = summary.counters + summary.entries;
   let done = 0;
@@ -110,8 +113,9 @@ export async function sendBackup({ records: read, summary }: OpenBackup, options
     await restore.finish();
   } catch (error) {
     if (!restore.mayHaveWritten) throw error;
-    const advice =
-      'Part of the backup may have been imported. It is safe to run the command again, on any node';
+    // A restore has advice of its own.
+    const same = options.backup === undefined ? sameSelection(backup) : '';
+    const advice = `Part of the backup may have been imported. It is safe to run the command again, on any node${same}`;
     const risk = await riskOf(restore.abandoned, options);
     throw new CommandFailure(
       `${explain(error)}. ${advice}${risk === null ? '.' : `, but ${risk}`}`,
@@ -199,7 +203,7 @@ class Restorer {
   readonly #options: ImportOptions;
   readonly #failover: Failover;
   readonly #cluster: OneCluster;
-  readonly #counters = { created: 0, overwritten: 0, skipped: 0, expired: 0 };
+  readonly #counters = { created: 0, overwritten: 0, merged: 0, skipped: 0, expired: 0 };
   readonly #entries = { ...this.#counters };
   /** The number of skipped counters whose state differs from the backup, and a description of the first few. */
   #conflicts = 0;
@@ -209,6 +213,13 @@ class Restorer {
   readonly #fates = new Map<string, CounterFate>();
   /** Null in a restore, whose cluster has no erases of its own. */
   readonly #erasures: Erasures | null;
+  readonly #marks = new Marks();
+  readonly #times: BackupTimes;
+  /** The number of customers that were erased after the backup, and a description of the first few. */
+  #broughtBack = 0;
+  readonly #erased: string[] = [];
+  /** Whether a counter was created that may have been deleted, which keeps its holds in the backup. */
+  #mayReopenHolds = false;
   #hasSkippedHolds = false;
   readonly #tagOffset = randomInt(1, 2 ** 47);
   /** The latest expiry of an entry that wasn't restored because it has expired. */
@@ -216,8 +227,9 @@ class Restorer {
   /** Set if an attempt may have written records without reporting them. The retry then sees them as existing. */
   #hasLostResults = false;
 
-  constructor(options: ImportOptions, restored: RestoredCounters) {
+  constructor(options: ImportOptions, times: BackupTimes, restored: RestoredCounters) {
     this.#options = options;
+    this.#times = times;
     this.#restored = restored;
     this.#erasures = options.backup === undefined ? new Erasures() : null;
     this.#failover = new Failover(options.node);
@@ -225,7 +237,9 @@ class Restorer {
   }
 
   get mayHaveWritten(): boolean {
-    const hasWritten = [this.#counters, this.#entries].some((one) => one.created + one.overwritten > 0);
+    const hasWritten = [this.#counters, this.#entries].some(
+      (one) => one.created + one.overwritten + one.merged > 0,
+    );
     return this.#hasLostResults || hasWritten;
   }
 
@@ -245,32 +259,35 @@ class Restorer {
       const isOrphan = fate === 'absent' && isOpen(record as EntryRecord);
       // A key or a grant's ID would claim that the cluster's counter includes a write that it lacks.
       if (fate === 'conflict') this.#entries.skipped += 1;
-      else (isOrphan ? orphans : regular).push(this.#retagged(record, !isOrphan));
+      else if (!isEntry(record) || !this.#marks.hold(record))
+        (isOrphan ? orphans : regular).push(this.#retagged(record, !isOrphan));
     }
     const last = records.at(-1);
     // This comes first, because overwriting the cluster's erase would lose who made it.
     if (last !== undefined && isEntry(last)) await this.#undoErases(last);
     await this.#sendAll(regular, { overwrite });
     await this.#sendAll(orphans, { overwrite: false });
+    if (last !== undefined && isEntry(last)) await this.#sendAll(this.#marks.take(last), { overwrite });
     for (const record of records)
       if (!isEntry(record)) this.#restored.add(this.#fates.get(record.name) ?? 'restored');
     this.#fates.clear();
   }
 
   async #undoErases(last?: EntryRecord): Promise<void> {
-    const erases = this.#erasures?.take(last) ?? [];
-    for (let at = 0; at < erases.length; at += COUNTERS_PER_IMPORT)
-      await this.#sendAll(erases.slice(at, at + COUNTERS_PER_IMPORT), { undoErase: true });
+    await this.#sendAll(this.#erasures?.take(last) ?? [], { undoErase: true });
   }
 
   async #sendAll(records: readonly BackupRecord[], mode: ImportMode): Promise<void> {
-    let left = records;
-    while (left.length > 0)
-      left = await this.#retry((node, signal) => this.#attempt(left, mode, node, signal));
+    for (let at = 0; at < records.length; at += COUNTERS_PER_IMPORT) {
+      let left: readonly BackupRecord[] = records.slice(at, at + COUNTERS_PER_IMPORT);
+      while (left.length > 0)
+        left = await this.#retry((node, signal) => this.#attempt(left, mode, node, signal));
+    }
   }
 
   async finish(): Promise<void> {
     await this.#undoErases();
+    await this.#sendAll(this.#marks.take(), { overwrite: this.#options.overwrite ?? false });
     await this.#raiseHorizon(this.#horizon);
   }
 
@@ -336,7 +353,8 @@ class Restorer {
     signal?: AbortSignal,
   ): Promise<BackupRecord[]> {
     const { backup } = this.#options;
-    const body = { [records.some(isEntry) ? 'entries' : 'counters']: records, ...mode, backup };
+    const list = records.some(isEntry) ? { entries: records } : { counters: records, times: this.#times };
+    const body = { ...list, ...mode, backup };
     const request = { json: body, accept: 'application/json', signal };
     const response = await requestNode(node, '/import', request).catch((error: unknown) => {
       if (error instanceof NoResponseError && error.mayHaveArrived) this.#doubt(node);
@@ -350,7 +368,7 @@ class Restorer {
       const result = results?.[at];
       if (result === undefined || result.outcome === 'unknown' || result.outcome === 'unavailable')
         left.push(record);
-      else if (!('undoErase' in mode)) await this.#count(record, result.outcome, result.existing);
+      else if (!('undoErase' in mode)) await this.#count(record, result.outcome, result);
     }
     if (left.length < records.length) return left;
     expectOk(node, response);
@@ -360,7 +378,7 @@ class Restorer {
   async #count(
     record: BackupRecord,
     outcome: keyof RestoreCounts,
-    existing: RestoreResult['existing'],
+    { existing, erasedAt }: RestoreResult,
   ): Promise<void> {
     if (isEntry(record)) {
       this.#entries[outcome] += 1;
@@ -369,9 +387,18 @@ class Restorer {
       return;
     }
     this.#counters[outcome] += 1;
+    if (erasedAt !== undefined) this.#bringBack(record.name, erasedAt);
+    else this.#mayReopenHolds ||= outcome === 'created';
     if (outcome === 'expired') this.#fates.set(record.name, 'absent');
     if (existing !== undefined) this.#conflict(record, existing);
     if (outcome === 'skipped' && this.#options.listSkipped) await print(jsonLine({ ...record, existing }));
+  }
+
+  #bringBack(name: string, erasedAt: number): void {
+    this.#erasures?.expect(name);
+    this.#broughtBack += 1;
+    if (this.#erased.length < EXAMPLES_SHOWN)
+      this.#erased.push(`  ${quote(name)} was erased at ${formatTime(erasedAt)}, and is back.`);
   }
 
   #conflict({ name, value, assignment }: CounterRecord, found: NonNullable<RestoreResult['existing']>): void {
@@ -386,27 +413,30 @@ class Restorer {
       existing === value
         ? difference
         : `is ${existing ?? 'missing'} in the cluster but ${value ?? 'missing'} in the backup`;
-    if (this.#examples.length < CONFLICTS_SHOWN) this.#examples.push(`  ${quote(name)} ${how}`);
+    if (this.#examples.length < EXAMPLES_SHOWN) this.#examples.push(`  ${quote(name)} ${how}`);
   }
 
   /** The output of `--json`. */
   report({ counters, entries }: Summary) {
+    const [{ merged, ...ofCounters }, { merged: _, ...ofEntries }] = [this.#counters, this.#entries];
     return {
       counters,
-      ...this.#counters,
+      ...ofCounters,
+      ...(merged > 0 && { merged }),
       conflicts: this.#conflicts,
-      entries: { total: entries, ...this.#entries },
+      entries: { total: entries, ...ofEntries },
     };
   }
 
   summary({ counters, entries }: Summary): string {
-    const line = (what: string, { created, overwritten, skipped, expired }: RestoreCounts) => {
+    const line = (what: string, { created, overwritten, merged, skipped, expired }: RestoreCounts) => {
       const parts = [`${created} created`];
+      if (merged > 0) parts.push(`${merged} merged with newer usage`);
       if (this.#options.overwrite) parts.push(`${overwritten} overwritten`);
       if (!this.#options.overwrite || skipped > 0) parts.push(`${skipped} skipped`);
       return `Read ${what}: ${parts.join(', ')}, ${expired} expired.`;
     };
-    const { created, skipped } = this.#counters;
+    const { skipped } = this.#counters;
     const hasExisting = [this.#counters, this.#entries].some((one) => one.skipped + one.overwritten > 0);
     const lines = [line(formatCounters(counters), this.#counters)];
     if (entries > 0) lines.push(line(formatEntries(entries), this.#entries));
@@ -415,13 +445,18 @@ class Restorer {
         'Some requests were retried, so records reported as existing may have been created by this import.',
       );
     // Counters are restored before holds, so resuming an interrupted import never causes this.
-    if (created > 0 && this.#hasSkippedHolds && !this.#options.overwrite)
+    if (this.#mayReopenHolds && this.#hasSkippedHolds && !this.#options.overwrite)
       lines.push(
         "Warning: some holds already existed, and may differ from the backup's. If their counters had been deleted, " +
           'a retried commit can count again, and a hold that has ended since the backup stays reserved until it expires. ' +
           'To replace them, run the import with --overwrite.',
       );
-    if (skipped > 0 && this.#conflicts === 0) lines.push('All skipped counters match the backup.');
+    if (this.#broughtBack > 0)
+      lines.push(
+        ...this.#erased,
+        'What happened between the backup and the erase is missing. Send those grants, revocations, changes of plan and keyed writes again, with the same IDs and keys.',
+      );
+    else if (skipped > 0 && this.#conflicts === 0) lines.push('All skipped counters match the backup.');
     if (this.#conflicts > 0)
       lines.push(
         ...this.#examples,

@@ -15,8 +15,9 @@ import { mergedChain } from '../../service/backup/archive/chain.ts';
 import { openToRestore } from '../../service/backup/archive/open.ts';
 import type { OnInvalid } from '../../service/backup/convert.ts';
 import { BackupParser, InvalidBackup } from '../../service/backup/file.ts';
+import type { BackupTimes } from '../../service/backup/live-import.ts';
 import type { Copy } from '../../service/backup/merge.ts';
-import { type BackupRecord, isEntry } from '../../service/backup/records.ts';
+import { type BackupRecord, isEntry, timeOfEntry } from '../../service/backup/records.ts';
 import { bucketIn } from '../../service/settings.ts';
 import { chooseCluster, type Moment, parseMoment } from './archives.ts';
 import { formatCounters, formatRecords, formatTime, ProgressLine } from './output.ts';
@@ -34,6 +35,7 @@ export interface OpenBackup {
   readonly path: string;
   /** Its counts are those of the selected records. */
   readonly summary: Summary;
+  readonly times: BackupTimes;
   /** Set if it is from an archive: the `--at` that selects it again. */
   readonly moment?: string;
   /** Set if it is from an archive: the `--cluster` that selects it again. */
@@ -61,7 +63,7 @@ export async function openVerified(
   selection: BackupSelection = {},
   onRecord: OnRecord = () => {},
 ): Promise<OpenCopy> {
-  const isArchive = bucketIn(path) !== null || (await stat(path).catch(() => null))?.isDirectory() === true;
+  const isArchive = await isLocation(path);
   const name = path === '-' ? 'stdin' : path;
   const filter = new Filter(selection, onRecord);
   try {
@@ -69,7 +71,7 @@ export async function openVerified(
     filter.expectCounters(opened.summary, opened.moment);
     const records = (onInvalid?: OnInvalid) => filter.records(opened.chunks(), onInvalid);
     const rows = (onInvalid?: OnInvalid) => new BackupParser(onInvalid).rows(opened.chunks());
-    return { path: name, ...opened, records, rows };
+    return { path: name, ...opened, times: filter.timesOf(opened.summary), records, rows };
   } catch (error) {
     const reason = explain(error);
     // The errors of a bucket already start with its name.
@@ -78,6 +80,11 @@ export async function openVerified(
       `${text}${text.includes('\n') ? '\n' : text.endsWith('.') ? ' ' : '. '}Nothing was changed.`,
     );
   }
+}
+
+/** Whether `path` is a bucket or a directory, rather than a file. */
+export async function isLocation(path: string): Promise<boolean> {
+  return bucketIn(path) !== null || (await stat(path).catch(() => null))?.isDirectory() === true;
 }
 
 export function warnOfGaps({ path, summary }: OpenBackup): void {
@@ -95,6 +102,11 @@ export function warnOfGaps({ path, summary }: OpenBackup): void {
     console.error(
       `Warning: ${path} may lack the keys, holds or old usage periods of ${formatCounters(summary.incomplete)}. Compare it with your latest backup.`,
     );
+}
+
+/** How to select the same state in another run, by when the location may have later backups, and those of another cluster. */
+export function sameSelection({ cluster, moment }: OpenBackup): string {
+  return moment === undefined ? '' : `, with --cluster ${cluster} --at ${moment}`;
 }
 
 /** When the backup was taken, in RFC 3339. Null if it doesn't say. */
@@ -124,6 +136,7 @@ class Filter {
   readonly #prefixes: readonly string[];
   readonly #missing: Set<string>;
   readonly #onRecord: OnRecord;
+  #lastEntryAt = 0;
 
   constructor({ counter = [], prefix = [] }: BackupSelection, onRecord: OnRecord) {
     this.#names = new Set(counter);
@@ -161,13 +174,23 @@ class Filter {
       for await (const record of parser.records(shown())) {
         if (!this.has(record.name)) continue;
         selected[isEntry(record) ? 'entries' : 'counters'] += 1;
-        if (!isEntry(record)) this.#missing.delete(record.name);
+        if (isEntry(record)) this.#lastEntryAt = Math.max(this.#lastEntryAt, timeOfEntry(record));
+        else this.#missing.delete(record.name);
         this.#onRecord(record);
       }
     } finally {
       progress.end();
     }
     return { ...parser.summary, ...selected };
+  }
+
+  /** Call this after `verify`. A backup that lacks entries may have the effects of any request before it was written. */
+  timesOf({ createdAt, incomplete, damaged, partial }: Summary): BackupTimes {
+    const takenAt = Math.max(0, Date.parse(createdAt) || 0);
+    return {
+      takenAt,
+      lastEntryAt: Math.max(this.#lastEntryAt, incomplete + damaged > 0 || partial ? takenAt : 0),
+    };
   }
 
   /** Call this after `verify`. A mistyped name, or a moment after an erase, must not pass for a successful import. */
@@ -238,7 +261,7 @@ async function openFile(
   // Opening /dev/stdin fails if it is a socket.
   const file = path === '-' || path === '/dev/stdin' ? null : files.use(await open(path));
   if (at !== undefined)
-    throw new Error('a file has only one moment, so --at needs the location that --backup was given');
+    throw new Error('a file has only one moment. Omit --at, or name the location that --backup was given');
   if (file !== null && (await file.stat()).isFile())
     return { chunks: () => chunksOf(file), summary: await filter.verify(chunksOf(file)) };
   const temporary = join(tmpdir(), `quorate-import-${randomUUID()}`);

@@ -4,7 +4,7 @@ import { quote } from '../../base/observe/quote.ts';
 import { isWhole, mergedCopies } from '../../service/backup/merge.ts';
 import { type BackupRecord, isEntry } from '../../service/backup/records.ts';
 import type { Moment } from './archives.ts';
-import { type OpenBackup, type OpenCopy, openVerified } from './open-backup.ts';
+import { isLocation, type OpenBackup, type OpenCopy, openVerified } from './open-backup.ts';
 
 const MAX_LISTED_COUNTERS = 100;
 
@@ -18,7 +18,16 @@ export async function openCopies(
   const [only, ...more] = paths;
   if (only !== undefined && more.length === 0) return openVerified(only, files, moment, onRecord);
   const copies: OpenCopy[] = [];
-  for (const path of paths) copies.push(await openVerified(path, files, moment));
+  const areLocations = await Promise.all(paths.map(isLocation));
+  // `--at` selects the moment of the locations. Without one, a file rejects it.
+  for (const [index, path] of paths.entries())
+    copies.push(
+      await openVerified(path, files, areLocations[index] || !areLocations.includes(true) ? moment : {}),
+    );
+  if (moment.at !== undefined && areLocations.includes(false))
+    console.error(
+      'Warning: --at applies only to the location. Whatever is later in the files is restored too.',
+    );
   expectOneCluster(copies);
   const totals = { counters: 0, entries: 0 };
   let uncertain = 0;
@@ -52,6 +61,7 @@ export async function openCopies(
   return {
     path: latest.path,
     summary,
+    times: latest.times,
     ...(at !== undefined && cluster !== undefined && { moment: at, cluster }),
     records: (onInvalid) => mergedCopies(copies, onInvalid),
   };

@@ -627,7 +627,7 @@ function addBackupCommands(program: Command): void {
     .action(lazy(() => import('./restore.ts'), 'restoreCluster'));
   withMomentOptions(withNodeOptions(program.command('import')))
     .description(
-      "Add a backup's counters to a live cluster. Exits with 4 if one exists and differs. Safe to run again.",
+      "Add a backup's counters to a live cluster, or bring back an erased customer. Exits with 4 if one exists and differs. Safe to run again.",
     )
     .argument('<backup>', `${LOCATION}, an exported file, or - for stdin`)
     .option(

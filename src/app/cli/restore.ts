@@ -9,7 +9,7 @@ import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
 import { sendBackup } from './import.ts';
 import { expectUnclaimed, OneCluster } from './members.ts';
-import { printAge, timeOf, warnOfGaps } from './open-backup.ts';
+import { printAge, sameSelection, timeOf, warnOfGaps } from './open-backup.ts';
 import { openCopies } from './open-copies.ts';
 import { formatRecords } from './output.ts';
 import { peerOf, requestOk, withRetries } from './request.ts';
@@ -76,10 +76,7 @@ async function run(
     await sendBackup(chosen, { node: nodes, backup })
       .then(() => open(nodes, members, backup))
       .catch((error: Error) => {
-        // If the archive's cluster is still running, as in a rehearsal, its latest moment will have changed.
-        const same =
-          chosen.moment === undefined ? '' : `, with --cluster ${chosen.cluster} --at ${chosen.moment}`;
-        const advice = `The cluster serves no client until the restore has finished, so run the command again${same}.`;
+        const advice = `The cluster serves no client until the restore has finished, so run the command again${sameSelection(chosen)}.`;
         throw new CommandFailure(`${error.message}\n${advice}`, 'unknown');
       });
     console.error('The cluster is restored, and serves clients.');

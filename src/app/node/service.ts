@@ -303,6 +303,10 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     return { value, time, assignment: state.assignment };
   }
 
+  mayHaveEntries(counter: string): boolean {
+    return this.#servingCore?.mayHaveEntries(counter) ?? true;
+  }
+
   policyOf(counter: string): Policy | null {
     return this.policies?.match(counter) ?? null;
   }

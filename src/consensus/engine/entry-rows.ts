@@ -89,6 +89,13 @@ export class EntryRows implements StoredEntries {
     this.#cached = null;
   }
 
+  /** Whether every node that can pass rows on has those that are stamped up to `stamp` on disk. */
+  isStoredByAll(stamp: VoteId): boolean {
+    const { self, nodes, leavers } = this.#options.environment;
+    const has = (node: NodeId) => node === self || compareVotes(stamp, this.#reported.get(node) ?? null) <= 0;
+    return nodes.every(has) && leavers.every(has);
+  }
+
   get(counter: string, id: string): EntryRow | null {
     const row = this.peek(counter, id);
     this.#options.lookedUp?.(id, row);

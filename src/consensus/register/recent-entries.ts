@@ -13,7 +13,7 @@ export const ID_LENGTH = 23;
 
 export interface Entry {
   readonly id: string;
-  /** Unix time in milliseconds. It never decreases. */
+  /** Unix time in milliseconds. It decreases only if the state machine delays the purge until all nodes have the new row. */
   readonly expiresAt: number;
   /** A Latin-1 string of at most MAX_ENTRY_BYTES, which only the state machine understands. */
   readonly content: string;

@@ -106,7 +106,7 @@ function apply(value: Value, operation: CommitHold, { now, key, content: hold }:
     ...finished(hold),
     status: 'committed',
     committed: amount,
-    ...(placedAt !== undefined && { placedAt }),
+    ...(placedAt === undefined ? { admittedAt: now } : { placedAt }),
   };
   const keepUntil = placedAt === undefined ? 0 : placedAt + key.retention;
   const result = succeededWithin(value, after, bounds, now, isOverLimit);

@@ -83,7 +83,7 @@ export const hold: EntryKind<PlaceHold> = {
 function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutcome {
   const { now, keyTime, key, content, tag } = input;
   const { amount, scope, expiry, request } = operation;
-  if (content !== null) {
+  if (content !== null && !(content.type === 'hold' && content.isUndone)) {
     const result = isOwnHold(content, key.digest)
       ? retried(value, content, operation)
       : rejected('hold mismatch', value);
@@ -116,7 +116,7 @@ function apply(value: Value, operation: PlaceHold, input: EntryInput): EntryOutc
     hasRejectedCommit: false,
     ...(operation.id !== undefined && { id: operation.id }),
     ...(buckets.length > 0 && { prepaid: buckets.map(({ tag, overflow }) => ({ tag, overflow })) }),
-    ...(operation.terms?.billing && { admittedAt: now }),
+    ...((operation.terms?.billing || request === undefined) && { admittedAt: now }),
     ...(request && { placedAt: keyTime, request: { ...request, retention: key.retention } }),
   };
   // Admission may have released some of the group's amounts.

@@ -1,5 +1,7 @@
 import { MAX_TIME_MS } from '../../base/limits.ts';
+import { ERASURE } from '../entries/change.ts';
 import { type Content, encodeContent, readContent } from '../entries/entry.ts';
+import { withSpans } from '../entries/undone.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 
@@ -13,6 +15,14 @@ export interface RestoreEntry {
   /** Unix time in milliseconds. */
   readonly expiresAt: number;
   readonly overwrite: boolean;
+}
+
+/** A grant or an erase that exists is written again, because a sweep may have shortened its expiry. */
+function written(current: Content | null, restored: Content, overwrite: boolean): Content | undefined {
+  if (current?.type === 'undone' && restored.type === 'undone') return withSpans(current, restored);
+  if (current === null || overwrite) return restored;
+  const isErase = current.type === 'activity' && current.change === ERASURE;
+  return isErase || current.type === 'grant' ? current : undefined;
 }
 
 export const restoreEntry: EntryKind<RestoreEntry> = {
@@ -30,7 +40,7 @@ export const restoreEntry: EntryKind<RestoreEntry> = {
   holdMetric: null,
   apply: (value, { content, expiresAt, overwrite }, input) => ({
     result: input.content === null ? succeeded(value, value) : rejected('not met', value),
-    write: input.content === null || overwrite ? content : undefined,
+    write: written(input.content, content, overwrite),
     keepUntil: expiresAt,
   }),
   encode(to, { content, expiresAt, overwrite }) {

@@ -131,6 +131,8 @@ export interface NodeService {
     counter: string,
     now?: number,
   ): { readonly value: Value; readonly time: number; readonly assignment?: Assignment } | null;
+  /** See `CounterCore.mayHaveEntries`. */
+  mayHaveEntries(counter: string): boolean;
   /** The policies in effect, or null if this node has no policy file. */
   readonly policies: Policies | null;
   /** The file is now unreadable or invalid, so `policies` come from an earlier version of it. */

@@ -25,7 +25,7 @@ export const BACKUP_FORMAT = 'quorate-backup';
 /** The format of an incremental file. It has a name of its own, so that no version can mistake one for a whole backup. */
 const INCREMENT_FORMAT = 'quorate-backup-increment';
 /** Raise it when records change, and convert the earlier ones in convert.ts. */
-const VERSION = 5;
+const VERSION = 6;
 
 const Versioned = z.looseObject({ format: z.enum([BACKUP_FORMAT, INCREMENT_FORMAT]), version: z.int() });
 const BackupHeader = z.object({
@@ -331,7 +331,7 @@ function versionIn(json: unknown): number {
   const { version } = Versioned.safeParse(json).data ?? {};
   if (version !== undefined && version >= 1 && version <= VERSION) return version;
   if (version !== undefined) {
-    const message = `the backup has format version ${version}, and this version of Quorate reads only 1 to ${VERSION}`;
+    const message = `the backup has format version ${version}, and this version of Quorate reads only 1 to ${VERSION}. Use the version that wrote it, or a later one`;
     throw new InvalidBackup('unsupported-version', message);
   }
   throw new InvalidBackup(

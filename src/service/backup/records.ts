@@ -39,10 +39,12 @@ import {
   decodeContent,
   encodeContent,
   type Hold,
+  MAX_UNDONE_SPANS,
   NAMESPACES,
   type Response,
   STORED_STATUSES,
 } from '../../counter/entries/entry.ts';
+import { endOfSpans, UNDONE_ID } from '../../counter/entries/undone.ts';
 import type { HoldGroup, Holds } from '../../counter/holds/hold-groups.ts';
 import { MODES, withTerms } from '../../counter/limits/bounds.ts';
 import { CALENDAR_UNITS } from '../../counter/limits/calendar.ts';
@@ -480,10 +482,19 @@ export const EntryRecord = z
     hold: HoldRecord.optional(),
     grant: GrantRecord.optional(),
     activity: ActivityRecord.optional(),
+    undone: arrayOfAtMost(
+      MAX_UNDONE_SPANS,
+      z.strictObject({ after: Time, before: ShownTime, backup: Time }),
+    ).optional(),
   })
   .refine(
-    ({ response, hold, grant, activity }) => [response, hold, grant, activity].filter(Boolean).length === 1,
-    'expected exactly one of response, hold, grant and activity',
+    ({ response, hold, grant, activity, undone }) =>
+      [response, hold, grant, activity, undone].filter(Boolean).length === 1,
+    'expected exactly one of response, hold, grant, activity and undone',
+  )
+  .refine(
+    ({ id, undone }) => (id === UNDONE_ID) === (undone !== undefined),
+    `expected undone exactly with the ID ${UNDONE_ID}`,
   )
   .refine(
     ({ id, hold }) => hold?.id === undefined || holdKey(hold.id, 0).id === id,
@@ -733,6 +744,7 @@ export function entryRecordOf({
     const { type: _, change, ...rest } = decoded;
     return { name, id, expiresAt, activity: { ...rest, change: JSON.parse(change) } };
   }
+  if (decoded.type === 'undone') return { name, id, expiresAt, undone: [...decoded.spans] };
   return decoded.type === 'response'
     ? { name, id, expiresAt, response: responseRecordOf(decoded) }
     : { name, id, expiresAt, hold: holdRecordOf(decoded) };
@@ -800,7 +812,18 @@ function limitRecordOf(limit: Limit): z.infer<typeof LimitRecord> {
   return limit.type === 'bucket' ? { ...limit, max, count: `${limit.count}` } : { ...limit, max };
 }
 
-export function restoredContent({ response, hold, grant, activity }: EntryRecord): Content {
+/** When the latest request that the entry tells of was applied, as Unix time in milliseconds, or 0 if it doesn't say. */
+export function timeOfEntry({ response, hold, grant, activity, undone = [] }: EntryRecord): number {
+  return (
+    (response ?? grant ?? activity)?.time ??
+    hold?.placedAt ??
+    hold?.admittedAt ??
+    endOfSpans({ spans: undone })
+  );
+}
+
+export function restoredContent({ response, hold, grant, activity, undone }: EntryRecord): Content {
+  if (undone !== undefined) return { type: 'undone', spans: undone };
   if (activity !== undefined)
     return { type: 'activity', ...activity, change: JSON.stringify(activity.change) };
   if (grant !== undefined) {
@@ -875,6 +898,7 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
 export const RESTORE_OUTCOMES = [
   'created',
   'overwritten',
+  'merged',
   'skipped',
   'expired',
   'unavailable',
@@ -886,6 +910,8 @@ export const RestoreResult = z.object({
   /** Set for an entry. */
   id: z.string().optional(),
   outcome: z.enum(RESTORE_OUTCOMES),
+  /** Set if the counter was erased after the backup, and has been brought back: when that was. */
+  erasedAt: Time.optional(),
   /** The current state of a skipped counter, if it differs from the record. */
   existing: z.looseObject({ name: z.string(), value: z.string().nullable() }).optional(),
 });

@@ -24,9 +24,12 @@ import {
 
 /** `reason` explains why the record must be retried. */
 export type Restored = RestoreResult & { readonly reason?: string; readonly isDiskFull?: true };
-type Unsettled = Pick<Restored, 'outcome' | 'reason' | 'isDiskFull'>;
+export type Unsettled = Pick<Restored, 'outcome' | 'reason' | 'isDiskFull'>;
 
-const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
+const NO_ROOM =
+  'the cluster stores as many keys and holds as --max-keys allows; restart the nodes with a higher --max-keys';
+
+export const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
 
 /**
  * What to do about a counter that the cluster already has: leave it alone and `compare` it with the record, `overwrite` it, or `keep`
@@ -34,8 +37,18 @@ const LACKS_TIME: Unsettled = { outcome: 'unavailable', reason: NO_TIME };
  */
 export type IfExists = 'compare' | 'overwrite' | 'keep';
 
-/** A counter exists if it has a value, holds, history, credits or an assignment. Two counters are never merged. */
-export async function restoreCounter(api: Api, given: CounterRecord, ifExists: IfExists): Promise<Restored> {
+/** Restores a counter of which the cluster has no entries. */
+export async function restoreCounter(api: Api, record: CounterRecord, ifExists: IfExists): Promise<Restored> {
+  const { time: _time, hadHistory: _had, ...result } = await replaced(api, record, ifExists);
+  return result;
+}
+
+/** If the record has become the counter's state, the result has the time of that, and says whether the old state had history. */
+export async function replaced(
+  api: Api,
+  given: CounterRecord,
+  ifExists: IfExists,
+): Promise<Restored & { readonly time?: number; readonly hadHistory?: boolean }> {
   const { name, assignment } = given;
   const record = labeled(given, api.service.policies?.match(name) ?? null);
   const stored = restoredValue(record);
@@ -49,8 +62,8 @@ export async function restoreCounter(api: Api, given: CounterRecord, ifExists: I
   // The operation sees only the value, so it can't tell whether there is an assignment.
   const before = ifExists === 'keep' || isExpired ? null : await read(api, name);
   if (before !== null && 'outcome' in before) return { name, ...before };
-  const exists = before !== null && (hasData(before.value) || before.assignment !== NO_ASSIGNMENT);
-  if (exists && ifExists === 'compare') return compared(record, before);
+  const existed = before !== null && exists(before);
+  if (existed && ifExists === 'compare') return compared(record, before);
   const overwrite = ifExists === 'overwrite' && !isExpired;
   const reply = await apply(api, name, {
     type: 'restore',
@@ -60,10 +73,18 @@ export async function restoreCounter(api: Api, given: CounterRecord, ifExists: I
   });
   if ('outcome' in reply) return { name, ...reply };
   if (isExpired) return { name, outcome: 'expired' };
-  if (reply.result.type === 'counted') return { name, outcome: exists ? 'overwritten' : 'created' };
+  if (reply.result.type === 'counted') {
+    const hadHistory = existed && keepsHistory(before.value);
+    return { name, outcome: existed ? 'overwritten' : 'created', time: reply.time, hadHistory };
+  }
   if (ifExists === 'keep') return { name, outcome: 'skipped' };
   const after = await read(api, name);
   return 'outcome' in after ? { name, ...after } : compared(record, after);
+}
+
+/** A counter exists if it has a value, holds, history, credits or an assignment. */
+export function exists({ value, assignment }: Existing): boolean {
+  return hasData(value) || assignment !== NO_ASSIGNMENT;
 }
 
 /** A counter as of `time`, a Unix time in milliseconds. */
@@ -73,7 +94,7 @@ interface Existing {
   readonly time: number;
 }
 
-function compared(record: CounterRecord, { value, assignment, time }: Existing): Restored {
+export function compared(record: CounterRecord, { value, assignment, time }: Existing): Restored {
   const { name } = record;
   const existing = recordOf(name, value, assignment);
   const expected = recordOf(name, valueAt(restoredValue(record), time), record.assignment ?? NO_ASSIGNMENT);
@@ -98,7 +119,7 @@ export async function restoreEntry(api: Api, record: EntryRecord, overwrite: boo
   return { name, id, outcome: overwrite ? 'overwritten' : 'skipped' };
 }
 
-async function read({ execute }: Api, counter: string): Promise<Existing | Unsettled> {
+export async function read({ execute }: Api, counter: string): Promise<Existing | Unsettled> {
   const request = { type: 'linearizable read', counter, all: false, withHistory: true } as const;
   const result = await new Promise<Result<'linearizable read'>>((done) => execute(request, done));
   if (result.type !== 'read')
@@ -108,7 +129,7 @@ async function read({ execute }: Api, counter: string): Promise<Existing | Unset
   return { value: valueAt(valueIn(unsealed(state)), time), assignment: state.assignment, time };
 }
 
-async function apply(
+export async function apply(
   { execute }: Api,
   counter: string,
   operation: BatchedOperation,
@@ -119,5 +140,6 @@ async function apply(
     return { outcome: 'unavailable', reason: result.reason, ...(result.isDiskFull && { isDiskFull: true }) };
   const [reply] = result.type === 'applied' ? result.replies : [];
   if (reply?.type !== 'key error') return reply ?? { outcome: 'unknown' };
-  return { outcome: 'unavailable', reason: 'the cluster stores as many keys and holds as --max-keys allows' };
+  if (reply.error === 'reused') return { outcome: 'skipped' };
+  return { outcome: 'unavailable', reason: NO_ROOM };
 }

@@ -1,8 +1,11 @@
 /** Runs in which plans change while clients write and a job bills them (docs/internals/state-machine.md, "Assignments" to "Credits"). */
 
-import { FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../../src/base/limits.ts';
+import { ACTIVITY_RETENTION_MS, FINAL_AFTER_MS, MAX_CLOCK_SKEW_MS } from '../../../../src/base/limits.ts';
 import type { NodeId, Vote } from '../../../../src/consensus/paxos/ballot.ts';
+import { recentEntry } from '../../../../src/consensus/register/recent-entries.ts';
 import { keptUntil } from '../../../../src/counter/accounts/credits.ts';
+import { ERASED_ID } from '../../../../src/counter/entries/activity.ts';
+import { type ActivityEntry, decodeContent, NAMESPACES } from '../../../../src/counter/entries/entry.ts';
 import { isUnfinishedGroup } from '../../../../src/counter/holds/hold-groups.ts';
 import { longestPeriodOf } from '../../../../src/counter/limits/calendar.ts';
 import { MAX_HOLD_DELAY_MS } from '../../../../src/counter/limits/meters.ts';
@@ -132,11 +135,34 @@ function run(
     checkCredits(account, states, history.times);
     checkActivity(account, states);
   }
+  must('no exceptions', () => forgetErasures(world, cluster, clock));
   const counts = {
     ...Object.fromEntries(history.eventCounts),
     ...countByName(steps.map(({ kind }) => kind)),
   };
   return { seed, nodes: nodes.length, events: agenda.events, counts, convergedIn, virtualMs: agenda.now };
+}
+
+/** Once an erase is no longer listed, no node may have its row, or that of a grant that it has removed. */
+function forgetErasures(world: CounterWorld, cluster: CounterCluster, clock: Clock): void {
+  const erased = [...world.history.chosen].flatMap(([counter, votes]) => {
+    const entry = votes.map(({ state }) => recentEntry(state.entries, ERASED_ID)).findLast(Boolean);
+    if (!entry) return [];
+    const tags = votes.at(-1)?.state.account?.grants.map(({ tag }) => tag) ?? [];
+    return { counter, tags, time: (decodeContent(entry.content) as ActivityEntry).time };
+  });
+  if (erased.length === 0) return;
+  const rows = () => [...cluster.hosts].flatMap(({ disk }) => [...disk.entries.values()]);
+  const isLeft = ({ counter, id, content }: ReturnType<typeof rows>[number]) => {
+    const erase = erased.find((one) => one.counter === counter);
+    const grant = id.startsWith(NAMESPACES.grant) ? decodeContent(content) : null;
+    if (erase === undefined || grant?.type !== 'grant') return id === ERASED_ID;
+    return grant.time <= erase.time && !erase.tags.includes(grant.tag);
+  };
+  clock.leap(2 * ACTIVITY_RETENTION_MS);
+  if (!waitUntil(world, TIMEOUT_MS, () => !rows().some(isLeft)))
+    throw new Violation('forgotten', `a row of ${rows().find(isLeft)?.counter} outlasts its erase`);
+  world.history.count('erase forgotten');
 }
 
 /** Bills all periods, and then lets them expire. Only the assignments and the unspent grants must remain. */

@@ -16,9 +16,10 @@ const IMPORTED_COUNTER = {
   ...COUNTER,
   properties: { ...COUNTER.properties, value: { anyOf: [COUNTER.properties?.value, { type: 'integer' }] } },
 };
+const TIME = { type: 'integer', minimum: 0 };
 const OUTCOME = { enum: [...RESTORE_OUTCOMES] };
 
-const EXAMPLE = `{"format":"quorate-backup","version":5,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","cluster":["7015d3df-cbb3-4372-bf3f-eacfa992e00e"],"position":"a1a1a0-7015d3df-a1","horizon":0,"size":1}
+const EXAMPLE = `{"format":"quorate-backup","version":6,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","cluster":["7015d3df-cbb3-4372-bf3f-eacfa992e00e"],"position":"a1a1a0-7015d3df-a1","horizon":0,"size":1}
 {"name":"apples","value":"5"}
 {"counters":1,"entries":0,"sha256":"…"}
 `;
@@ -54,6 +55,12 @@ const importBody = {
           counters: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: IMPORTED_COUNTER },
           entries: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: schemaOf(EntryRecord) },
           horizon: { type: 'integer', minimum: 0, description: "The `horizon` in the backup's header." },
+          times: {
+            ...object({ takenAt: TIME, lastEntryAt: TIME }),
+            description:
+              "With `counters`: the `createdAt` in the backup's header, and the latest time at which one of its entries was written, as Unix " +
+              'times in milliseconds. With them, an erased customer keeps their newer usage, and the requests that the import undoes can be sent again.',
+          },
           overwrite: {
             type: 'boolean',
             description: 'Replace existing counters and entries.',
@@ -87,7 +94,7 @@ const importRecords = {
   requestBody: importBody,
   responses: {
     200: success(
-      'The outcome for each record. A skipped counter that differs from its record has `existing`.',
+      'The outcome for each record. A skipped counter that differs from its record has `existing`. One that was brought back after an erase has `erasedAt`.',
       {
         json: { counters: [{ name: 'apples', outcome: 'created' }] },
         schema: object(
@@ -95,7 +102,7 @@ const importRecords = {
           {
             counters: {
               type: 'array',
-              items: object({ name: NAME, outcome: OUTCOME }, { existing: COUNTER }),
+              items: object({ name: NAME, outcome: OUTCOME }, { existing: COUNTER, erasedAt: TIME }),
             },
             entries: {
               type: 'array',

@@ -6,7 +6,6 @@ import {
   COUNTERS_PER_IMPORT,
   EXPORT_SLOTS,
   MAX_CLOCK_SKEW_MS,
-  MAX_CONCURRENT_LISTS,
   MAX_IMPORT_BODY,
   MAX_WINDOW_MS,
 } from '../../../base/limits.ts';
@@ -19,6 +18,7 @@ import type { Result } from '../../../service/api/execute.ts';
 import { OVERLOADED, unavailable } from '../../../service/api/reasons.ts';
 import type { Api, NodeService } from '../../../service/api/service.ts';
 import { writeBackup } from '../../../service/backup/file.ts';
+import { inGroups, restoreCounters } from '../../../service/backup/live-import.ts';
 import {
   arrayOfAtMost,
   CounterRecord,
@@ -27,7 +27,7 @@ import {
   jsonLine,
   Time,
 } from '../../../service/backup/records.ts';
-import { type Restored, restoreCounter, restoreEntry } from '../../../service/backup/restore.ts';
+import { type Restored, restoreEntry } from '../../../service/backup/restore.ts';
 import { undoErase } from '../../../service/backup/undo-erase.ts';
 import { authorizeAdmin } from '../authorization.ts';
 import { badRequest, invalid } from '../errors.ts';
@@ -41,8 +41,6 @@ import { gated } from './gated.ts';
 import { RoundRobin } from './round-robin.ts';
 import { inSlot, snapshotTurns, streamSnapshot } from './snapshots.ts';
 import { unavailableResponse } from './values.ts';
-
-const CONCURRENT_UNDOS = MAX_CONCURRENT_LISTS / 4;
 
 const CONSISTENCY = choice(
   'consistency',
@@ -76,6 +74,7 @@ const Import = z
     counters: arrayOfAtMost(COUNTERS_PER_IMPORT, CounterRecord).optional(),
     entries: arrayOfAtMost(COUNTERS_PER_IMPORT, EntryRecord).optional(),
     horizon: Time.optional(),
+    times: z.strictObject({ takenAt: Time, lastEntryAt: Time }).optional(),
     overwrite: z.boolean().default(false),
     undoErase: z.boolean().default(false),
     backup: backupSchema.optional(),
@@ -157,7 +156,7 @@ function restoreConflict(service: NodeService, request: Import): HttpResponse | 
 }
 
 async function importRecords(api: Api, request: Import): Promise<HttpResponse> {
-  const { counters, entries, horizon, overwrite, backup, complete } = request;
+  const { counters, entries, horizon, overwrite, times, backup, complete } = request;
   const ifExists = overwrite ? 'overwrite' : backup === undefined ? 'compare' : 'keep';
   const stored =
     horizon === undefined
@@ -166,11 +165,9 @@ async function importRecords(api: Api, request: Import): Promise<HttpResponse> {
   if (stored?.type === 'unavailable') return unavailableResponse(stored, {});
   if ((counters ?? entries) !== undefined) await api.service.awaitClock();
   // One list at a time, because both together exceed a token's share of a small node.
-  const ofCounters = await Promise.all(
-    (counters ?? []).map((record) => restoreCounter(api, record, ifExists)),
-  );
+  const ofCounters = await restoreCounters(api, counters ?? [], { ifExists, times });
   const ofEntries = await (request.undoErase
-    ? undoErases(api, entries ?? [])
+    ? inGroups(entries ?? [], (record) => undoErase(api, record))
     : Promise.all((entries ?? []).map((record) => restoreEntry(api, record, overwrite))));
   const lists = {
     ...(counters && { counters: ofCounters.map(withoutReason) }),
@@ -184,16 +181,6 @@ async function importRecords(api: Api, request: Import): Promise<HttpResponse> {
   return { status: 200, headers: {}, text: results.map(jsonLine).join(''), json: lists };
 }
 
-/** Each one is a listing, so they run in small groups that leave most of a node's listings to its clients. */
-async function undoErases(api: Api, records: readonly EntryRecord[]): Promise<Restored[]> {
-  const results: Restored[] = [];
-  for (let at = 0; at < records.length; at += CONCURRENT_UNDOS)
-    results.push(
-      ...(await Promise.all(records.slice(at, at + CONCURRENT_UNDOS).map((one) => undoErase(api, one)))),
-    );
-  return results;
-}
-
 function withoutReason({ reason: _, isDiskFull: __, ...result }: Restored) {
   return result;
 }
@@ -205,7 +192,7 @@ function failureOf(results: readonly Restored[], lists: Record<string, unknown>)
   const reason =
     failed.find((result) => result.reason !== undefined)?.reason ?? 'timed out waiting for a majority';
   const code = failed.every(({ isDiskFull }) => isDiskFull) ? 'disk-full' : 'unavailable';
-  if (!results.some(({ outcome }) => ['created', 'overwritten', 'unknown'].includes(outcome)))
+  if (!results.some(({ outcome }) => ['created', 'overwritten', 'merged', 'unknown'].includes(outcome)))
     return problem(code, reason, { 'Retry-After': '1' }, lists);
   const detail = `${failed.length} of ${results.length} records may not have been restored, so retry the request: ${reason}`;
   return problem('outcome-unknown', detail, {}, lists);

@@ -5,7 +5,8 @@ import { quote } from '../../../base/observe/quote.ts';
 import { MAX_ENTRY_KEY_BYTES } from '../../../consensus/store/store.ts';
 import { creditsLeft, type Grant, takenFrom, unusedIn } from '../../../counter/accounts/credits.ts';
 import { NEVER_ERASED, positionOf } from '../../../counter/entries/activity.ts';
-import type { ActivityEntry, GrantEntry } from '../../../counter/entries/entry.ts';
+import type { ActivityEntry, GrantEntry, Undone } from '../../../counter/entries/entry.ts';
+import { isUndone } from '../../../counter/entries/undone.ts';
 import { expiryJson } from '../../../counter/ops/grant.ts';
 import type { EntryList, EntryRange } from '../../../service/api/entry-lists.ts';
 import type { Result } from '../../../service/api/execute.ts';
@@ -34,8 +35,12 @@ const AFTER: Parameter<string> = {
   schema: { type: 'string' },
 };
 
-/** A page, with the counter's latest erase if the listing stops there. */
-type Page = EntryList & { readonly erase?: ActivityEntry | undefined; readonly isFirst: boolean };
+/** A page, with the counter's latest erase if the listing stops there, and what imports have undone. */
+type Page = EntryList & {
+  readonly erase?: ActivityEntry | undefined;
+  readonly undone?: Undone | undefined;
+  readonly isFirst: boolean;
+};
 
 /** The parts of the route that lists a namespace. `present` returns the members of the JSON, apart from the name. */
 function listing(
@@ -55,13 +60,14 @@ function listing(
     const found = await list({ namespace, after, limit });
     if (found.type !== 'entries') return failureResponse(app.service.self, found);
     // It comes second, so that it can't be older than the page.
-    const erased = namespace === 'hold' ? null : await list({ namespace: 'erase', after: '', limit: 1 });
+    const erased = namespace === 'hold' ? null : await list({ namespace: 'erase', after: '', limit: 2 });
     if (erased !== null && erased.type !== 'entries') return failureResponse(app.service.self, erased);
     const page = {
       ...found,
       erase: erased?.entries
         .filter((one) => one.type === 'activity')
         .find(({ time }) => time !== NEVER_ERASED),
+      undone: erased?.entries.find((one) => one.type === 'undone'),
       isFirst: after === '',
     };
     const json = { name, ...present(page) };
@@ -114,12 +120,14 @@ export const grantListRoute: KoaRoute = {
   ...listing('credits', 'grant', ENTRIES_PER_LIST, creditsJson),
 };
 
-export function creditsJson({ entries, value: { account }, time: now, erase, isFirst, next }: Page) {
+export function creditsJson({ entries, value: { account }, time: now, erase, undone, isFirst, next }: Page) {
   const stored = new Map(account?.grants.map((one) => [one.tag, one]));
   const since = Math.max(now - GRANT_RETENTION_MS, account?.forgottenUntil ?? 0);
-  // A grant that has left the value was spent, unless it was erased or forgotten.
+  // A grant that has left the value was spent, unless it was erased, undone or forgotten.
+  const isGone = (time: number) =>
+    time <= (erase?.time ?? 0) || (undone !== undefined && isUndone(undone, time, now));
   const isListed = ({ id, amount, tag, time, expires }: GrantEntry) =>
-    id !== null && amount > 0n && (stored.has(tag) || (since < expires && time > (erase?.time ?? 0)));
+    id !== null && amount > 0n && (stored.has(tag) || (since < expires && !isGone(time)));
   const own = entries
     .filter((one) => one.type === 'grant')
     .filter(isListed)
