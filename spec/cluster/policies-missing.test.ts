@@ -110,6 +110,15 @@ test.serial('a founder without the policy file admits no usage, through any inte
   t.is(await add(lacking), 200);
 });
 
+test.serial('two founders without the policy file do not outvote the one that has it', async (t) => {
+  const { cluster, nodes } = await spawn(t, [null, null, BILLED]);
+  const [a, b, billing] = nodes;
+  await Promise.all([a, b].map((node) => node.request('POST', '/config', cluster.config)));
+  t.deepEqual(await Promise.all([add(a), add(b)]), [503, 503]);
+  await billing.ready();
+  t.is(await add(billing), 200);
+});
+
 test.serial('a node that restarts alone remembers a policy that has no customers yet', async (t) => {
   const { cluster, nodes, restart } = await spawn(t, [BILLED, BILLED, BILLED]);
   const [a, b, alone] = nodes;

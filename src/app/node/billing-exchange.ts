@@ -47,7 +47,7 @@ const messageSchema = z.object({
 interface Host {
   readonly policies: Policies | null;
   readonly node: Pick<ClusterNode, 'id' | 'membership' | 'core' | 'isConnecting' | 'addressOf'> & {
-    readonly links: Pick<ClusterNode['links'], 'alive' | 'sendApplicationMessage'>;
+    readonly links: Pick<ClusterNode['links'], 'alive' | 'helloResults' | 'sendApplicationMessage'>;
   };
 }
 
@@ -59,6 +59,8 @@ export class BillingExchange {
   readonly #billing: ClusterBilling;
   /** The peers that have sent nothing since their link came up. */
   readonly #unheard = new Set<NodeId>();
+  /** The peers that have sent something since this node started. */
+  readonly #met = new Set<NodeId>();
   /** The peers that have not confirmed the message with `#serial`. */
   readonly #untold = new Set<NodeId>();
   /** The writes that wait for the first messages of a majority, in order of arrival. */
@@ -127,6 +129,7 @@ export class BillingExchange {
     const changes = [billing.learn(from, outline), ...orphans.map((name) => billing.adopt(name))];
     if (changes.includes(true)) this.#save();
     this.#unheard.delete(from);
+    this.#met.add(from);
     if (!isReply) this.#send(from, serial, true);
     else if (serial === this.#serial) this.#untold.delete(from);
     this.#release();
@@ -150,10 +153,27 @@ export class BillingExchange {
     return this.#host().node.core?.members.isRestoring === true;
   }
 
-  /** Whether a write could reach a majority that this node hasn't heard from. */
+  /** Whether a write could reach a majority, although this node is still waiting to hear what the others bill. */
   get #isUninformed(): boolean {
-    if (this.#unheard.size === 0) return false;
-    return this.#host().node.core?.hasMajority === true && this.#heardMajority() === null;
+    const { core } = this.#host().node;
+    if (core === null || (this.#unheard.size === 0 && core.age >= ISOLATION_GRACE_TICKS)) return false;
+    if (!core.hasMajority) return false;
+    return (
+      (this.#unheard.size > 0 && this.#heardMajority() === null) ||
+      (core.age < ISOLATION_GRACE_TICKS && this.#expectsPeer)
+    );
+  }
+
+  /** Whether a voter has answered a hello, but sent nothing yet. In a new cluster, it may be the only one with the policy file. */
+  get #expectsPeer(): boolean {
+    const { membership, links } = this.#host().node;
+    if (membership === null) return false;
+    return membersOf(membership).voters.some(
+      ({ name, address }) =>
+        name !== membership.self &&
+        !this.#met.has(name) &&
+        typeof links.helloResults.get(address) === 'string',
+    );
   }
 
   /** The peers whose current policies this node knows, or null unless they and it are a majority. */
