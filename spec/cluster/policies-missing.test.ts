@@ -1,13 +1,15 @@
 /** Real nodes, of which some lack a policy by which the cluster bills. */
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { rename, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { restoreCluster } from '../../src/app/cli/restore.ts';
 import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
 import {
+  commandOf,
   eventually,
   grpcFlags,
   type NodeProcess,
@@ -167,7 +169,10 @@ test.serial('a restored cluster admits no usage until it has a policy for its cu
   const [a, b, c] = nodes;
   const file = join(cluster.directory, 'backup.ndjson');
   await writeFile(file, backup);
-  await restoreCluster([file], { members: nodes.map(({ node }) => node), node: [b.node] });
+  const members = nodes.map(({ node }) => node).join();
+  const restore = [...commandOf(b.program), 'restore', file, '--members', members, '--node', b.node];
+  const { stderr } = await promisify(execFile)(restore[0] as string, restore.slice(1));
+  t.regex(stderr, /Warning: \S+ is not ready: this node lacks a policy/);
   for (const node of nodes)
     t.deepEqual([await add(node), await add(node, '/counter/edge%2Fapi=new')], [503, 503]);
   t.is((await b.request('GET', `${ACME}/consistent_value`)).body.trim(), '1');

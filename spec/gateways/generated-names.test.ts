@@ -68,7 +68,7 @@ async function unmatchedSeries(node: NodeProcess) {
 test.serial('a rule that is pasted from the log limits the descriptor that had none', async (t) => {
   const { file, nodes, admitted } = await start(
     t,
-    'policies: { unescaped: { prefix: "default/toystore/", expire: 1h, limit: 3/1h } }',
+    'policies: { other: { prefix: "other:", expire: 1h, limit: 3/1h } }',
   );
   const node = nodes[0] as NodeProcess;
   t.deepEqual(await unmatchedSeries(node), ['quorate_unmatched_descriptors_total 0']);

@@ -146,6 +146,14 @@ export const POLICIES_MUTANTS: readonly Mutant[] = inSimulation('policies', [
 
 export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
   {
+    name: "a gateway's check gives a permanent counter a TTL",
+    breaks: 'Operations',
+    file: 'counter/value.ts',
+    from: 'if (ttl === null) return exists;',
+    to: 'if (ttl === null) return false;',
+    test: ['service/api/gateway-checks.test.ts', 'http: a check leaves a counter with no TTL'],
+  },
+  {
     name: 'a clock that is behind applies an ended plan in the first period with usage',
     breaks: 'Assignments, 2',
     file: 'counter/state/state.ts',

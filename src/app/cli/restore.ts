@@ -12,7 +12,7 @@ import { expectUnclaimed, OneCluster } from './members.ts';
 import { printAge, sameSelection, timeOf, warnOfGaps } from './open-backup.ts';
 import { openCopies } from './open-copies.ts';
 import { formatRecords } from './output.ts';
-import { peerOf, requestOk, withRetries } from './request.ts';
+import { peerOf, requestNode, requestOk, withRetries } from './request.ts';
 import { DEFAULT_TARGETS, type Target, type Targets } from './targets.ts';
 
 export interface RestoreOptions extends Moment {
@@ -141,11 +141,23 @@ async function warningsOf(nodes: Targets, members: readonly Address[]): Promise<
         rejection ??
         `${address} is unreachable. Start it with an empty data directory, or run: quorate members replace ${address} NEW_ADDRESS`,
     );
+  warnings.push(...(await missingPolicies(nodes[0] as Target, actual)));
   if (actual.toSorted().join() === members.toSorted().join()) return warnings;
   return [
     ...warnings,
     `the members are ${actual.join(', ')}, and not those in --members. Change them with \`quorate members\`.`,
   ];
+}
+
+/** A backup has no policies, and a node without them admits no usage. */
+async function missingPolicies(via: Target, members: readonly Address[]): Promise<string[]> {
+  const signal = AbortSignal.timeout(CONFIG_TIMEOUT_MS);
+  const found = members.map(async (member) => {
+    const response = await requestNode(peerOf(via, member), '/readyz', { signal }).catch(() => null);
+    const [reason] = /this node lacks (the|a) policy.*/.exec(response?.body ?? '') ?? [];
+    return reason === undefined ? [] : [`${member} is not ready: ${reason}`];
+  });
+  return (await Promise.all(found)).flat();
 }
 
 /** Marks the restore as complete on every member. Gossip would spread that too, but clients may connect as soon as the command exits. */
