@@ -51,7 +51,9 @@ const SIGNS: readonly Sign[] = [
 ];
 
 function mistakeIn(text: string, signs: readonly Sign[]): string | null {
-  return signs.find(([pattern]) => pattern.test(text))?.[1] ?? null;
+  // Kuadrant's keys have subscripts, like request.headers["x-api-key"].
+  const plain = text.replace(/(?<=\w)\["[\w.-]+"\]/g, '');
+  return signs.find(([pattern]) => pattern.test(plain))?.[1] ?? null;
 }
 
 /** `text` without what copying adds to a name. */
