@@ -36,7 +36,8 @@ test('a missing permission is logged with the command, the token and the address
   const { client, clientErrors } = await serveResp(t, {}, UNLIMITED, OPEN, tokensOf(ALL));
   client.write(['AUTH reader', 'incr a', 'PING'].map(command).join(''));
   await client.received('+PONG');
-  const error = 'NOPERM No permissions to access a key';
+  const error =
+    'NOPERM No permissions to access a key: the token "reader" needs the add permission to change "a"';
   t.like(clientErrors, [{ command: 'INCR', error, token: 'reader', from: '127.0.0.1' }]);
 });
 
