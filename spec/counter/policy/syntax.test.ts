@@ -70,7 +70,7 @@ test('every spelling of a field has the same stored form', (t) => {
     ['overage', 'unlimited', 'UNLIMITED'],
     ['lowBalance', '1000', '1_000'],
     ['anchor', '2027-03-15T00:00:00Z', '2027-03-15'],
-    ['anchor', 'sun', 'Sunday'],
+    ['anchor', 'sun', 'Sun'],
   ] as const)
     for (const spelling of spellings)
       t.deepEqual([fieldsJson(parseFields({ [name]: spelling }, PLAN_FIELDS))[name]].flat(), [canonical]);

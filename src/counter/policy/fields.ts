@@ -99,8 +99,7 @@ const UNIT_BY_WORD = new Map<string, CalendarUnit>([
   ['mo', 'month'],
   ['yr', 'year'],
 ]);
-const WEEKDAY_NAMES = ['monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday', 'sunday'];
-const WEEKDAYS = WEEKDAY_NAMES.map((name) => name.slice(0, 3));
+const WEEKDAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
 const ANCHOR_HELP =
   'start of the billing cycle: a time such as 2027-03-15T18:30:00Z, a day of the month (1 to 31), or a weekday (mon to sun)';
 const WARN_HELP = 'report the write that reaches this share of a limit, such as 80% (repeatable)';
@@ -223,10 +222,7 @@ export const FIELDS = {
     // A number is the anchor of the monthly limit, and a weekday that of the weekly one.
     parse(text): Anchor {
       const unit = /^[0-9]{1,2}$/.test(text) ? 'month' : 'week';
-      const day =
-        unit === 'month'
-          ? Number(text)
-          : WEEKDAY_NAMES.findIndex((one) => isWord(text, one) || isWord(text, one.slice(0, 3))) + 1;
+      const day = unit === 'month' ? Number(text) : WEEKDAYS.indexOf(text.toLowerCase()) + 1;
       if (day >= 1 && day <= lastAnchorOf(unit)) return { unit, day };
       return parseInstant(text, 'anchor', `a day of the month from 1 to 31, one of ${WEEKDAYS.join(', ')}`);
     },
