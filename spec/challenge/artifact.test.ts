@@ -190,6 +190,22 @@ isolated('the bundled C library resolves names', async (t, site) => {
   t.is(await add(network, '5'), '5');
 });
 
+isolated('the node is open on all addresses, even with variables that `quorate` refuses', async (t, site) => {
+  const network = await site.network();
+  const environment = {
+    QUORATE_OPEN: 'false',
+    QUORATE_POLICY: 'a',
+    QUORATE_NODE: 'a',
+    QUORATE_BACKUP: 'true',
+  };
+  const program = site.spawn(network, [EXECUTABLE, '1'], environment);
+  await program.live();
+  await configure(network);
+  t.is(await add(network, '5'), '5');
+  t.regex(program.output, /"listen":"(?:\[::\]|0\.0\.0\.0):7777"/);
+  t.regex((await site.run([EXECUTABLE, '--help'])).output, /"accept",\s+"reject",\s+default:\s+"accept"/);
+});
+
 isolated('the node runs Lua scripts', async (t, site) => {
   const network = await site.network();
   await site.spawn(network, [EXECUTABLE, '1', '--redis', '127.0.0.1:6379']).live();
