@@ -11,15 +11,11 @@ const ROOT = join(import.meta.dirname, '../..');
 const RELEASES = join(import.meta.dirname, 'releases');
 
 /** The deliberate changes since the latest release, under the words with which the changelog announces them. */
-const EXCEPTIONS: Record<string, string[]> = {
-  'Without tokens, a node listens on loopback': [
-    'quorate start --listen lost: default [::]:7777, all addresses',
-  ],
-  '`--minority reject` is the default': ['quorate start --minority lost: default accept'],
-  'The cluster version is gone': [
-    'GET /status 200.body.application/json.clusterVersion was removed',
-    'quorate_cluster_version_info was removed',
-  ],
+const EXCEPTIONS: Record<string, RegExp> = {
+  'A node without `--tokens` listens on': /^quorate start --listen lost: default/,
+  '`--minority reject` is the default': /^quorate start --minority lost: default/,
+  'Rename `QUORATE_NODE` to `QUORATE_NODES`': /--node lost: variable QUORATE_NODE$/,
+  'The cluster version is gone': /(clusterVersion|quorate_cluster_version_info) was removed$/,
 };
 
 const releases = globSync('*/openapi.ndjson', { cwd: RELEASES }).map(dirname);
@@ -33,8 +29,15 @@ for (const release of releases) {
       ...nameBreaks(JSON.parse(read('metrics.json')), documentedMetrics(ROOT)),
       ...nameBreaks(JSON.parse(read('command-line.json')), await commandLineOf(ROOT)),
     ];
-    const exceptions = Object.values(EXCEPTIONS).flat();
-    t.deepEqual(breaks.sort(), exceptions.sort());
+    const exceptions = Object.values(EXCEPTIONS);
+    t.deepEqual(
+      breaks.filter((one) => !exceptions.some((exception) => exception.test(one))),
+      [],
+    );
+    t.deepEqual(
+      exceptions.filter((exception) => !breaks.some((one) => exception.test(one))),
+      [],
+    );
   });
 }
 

@@ -147,8 +147,8 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
   {
     name: 'admission: a new node accepts a configuration that includes a node from another cluster',
     file: 'consensus/membership/bootstrap.ts',
-    from: ' ?? foreignNode(node, others)',
-    to: '',
+    from: '= foreignNode(node, others)',
+    to: '= null',
     test: ['cluster/admission.test.ts', 'posting the enlarged configuration to the joining node'],
   },
   {

@@ -1,13 +1,17 @@
 import test from 'ava';
 import { BackupParser } from '../../../src/service/backup/file.ts';
-import { type Copy, mergedCopies } from '../../../src/service/backup/merge.ts';
+import { type ClusterCopy, mergedCopies } from '../../../src/service/backup/merge.ts';
 import type { BackupRow, Note } from '../../../src/service/backup/notes.ts';
 import { isEntry } from '../../../src/service/backup/records.ts';
 import { RESPONSE } from '../../app/cli/backups.ts';
 
 let nodes = 0;
 
-function copy(position: string, rows: readonly BackupRow[], more: Partial<Copy['summary']> = {}): Copy {
+function copy(
+  position: string,
+  rows: readonly BackupRow[],
+  more: Partial<ClusterCopy['summary']> = {},
+): ClusterCopy {
   return {
     summary: { ...new BackupParser().summary, consistency: 'local', node: `${++nodes}`, position, ...more },
     async *rows() {
@@ -25,7 +29,7 @@ const noted = (name: string, value: number | null, note: Note) => ({
 const key = (name: string, id: string) => ({ ...RESPONSE, name, id });
 
 /** The same in either order. */
-async function merged(...copies: Copy[]): Promise<string> {
+async function merged(...copies: ClusterCopy[]): Promise<string> {
   const results = new Set<string>();
   for (const order of [copies, copies.toReversed()]) {
     const uncertain: string[] = [];

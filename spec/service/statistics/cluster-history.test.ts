@@ -2,11 +2,8 @@ import test from 'ava';
 import { mergeHistories } from '../../../dashboard/history.ts';
 import { MalformedError } from '../../../src/base/bytes.ts';
 import { HISTORY_INTERVAL_MS } from '../../../src/base/limits.ts';
-import {
-  ClusterHistory,
-  HISTORY_MESSAGE,
-  type HistoryPeers,
-} from '../../../src/service/statistics/cluster-history.ts';
+import { PEER_MESSAGES } from '../../../src/service/api/peer-messages.ts';
+import { ClusterHistory, type HistoryPeers } from '../../../src/service/statistics/cluster-history.ts';
 import { ActivityHistory, HISTORY_MS } from '../../../src/service/statistics/history.ts';
 
 const NONE = { counted: 0, pending: 0, rejected: 0, failed: 0, reads: 0, decided: 0, decidedSeconds: 0 };
@@ -79,7 +76,7 @@ test('after the clocks are set back, the chart shows the new samples', (t) => {
 });
 
 test('a message that is not a history is malformed', (t) => {
-  const message = { kind: HISTORY_MESSAGE, payload: Buffer.from('{"about":"sender"}') };
+  const message = { kind: PEER_MESSAGES.requestCounts, payload: Buffer.from('{"about":"sender"}') };
   t.throws(() => new ClusterHistory(new ActivityHistory()).receive('a', message), {
     instanceOf: MalformedError,
   });

@@ -16,7 +16,7 @@ import { openToRestore } from '../../service/backup/archive/open.ts';
 import type { OnInvalid } from '../../service/backup/convert.ts';
 import { BackupParser, InvalidBackup } from '../../service/backup/file.ts';
 import type { BackupTimes } from '../../service/backup/live-import.ts';
-import type { Copy } from '../../service/backup/merge.ts';
+import type { ClusterCopy } from '../../service/backup/merge.ts';
 import { type BackupRecord, isEntry, timeOfEntry } from '../../service/backup/records.ts';
 import { bucketIn } from '../../service/settings.ts';
 import { chooseCluster, type Moment, parseMoment } from './archives.ts';
@@ -44,7 +44,7 @@ export interface OpenBackup {
   records(onInvalid?: OnInvalid): AsyncIterableIterator<BackupRecord>;
 }
 
-export type OpenCopy = OpenBackup & Copy;
+export type OpenCopy = OpenBackup & ClusterCopy;
 
 /** Called for each selected record while the backup is verified. */
 type OnRecord = (record: BackupRecord) => void;

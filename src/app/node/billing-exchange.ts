@@ -2,6 +2,7 @@
  * Tells the other members which counters this node bills, and keeps writes from going unbilled here. What it learns is saved,
  * because the node may restart without its policy file while it is cut off.
  */
+
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
@@ -20,12 +21,11 @@ import { outlineSchema } from '../../counter/policy/outline.ts';
 import type { Policies } from '../../counter/policy/policies.ts';
 import { countersOf, isWrite } from '../../service/api/creations.ts';
 import type { Execute, Result, Unavailable, WriteRequest } from '../../service/api/execute.ts';
+import { PEER_MESSAGES } from '../../service/api/peer-messages.ts';
 import { OVERLOADED, unavailable } from '../../service/api/reasons.ts';
 import { ClusterBilling, type Knowledge, knowledgeSchema, orphansSchema } from './cluster-billing.ts';
 import { type ClusterNode, ISOLATION_GRACE_TICKS } from './cluster-node.ts';
 
-/** The kind of its messages. The script caches use the lower ones. */
-export const BILLING_MESSAGE = 4;
 /** How often it repeats a message that has got no reply, or a save that has failed. */
 const RETRY_TICKS = ticks(250);
 const FILE_NAME = 'cluster-policies.json';
@@ -230,7 +230,7 @@ export class BillingExchange {
   #send(to: NodeId, serial: number, isReply: boolean): void {
     const { outline, knowledge } = this.#current;
     const payload = Buffer.from(JSON.stringify({ serial, isReply, outline, orphans: knowledge.orphans }));
-    this.#host().node.links.sendApplicationMessage(to, { kind: BILLING_MESSAGE, payload });
+    this.#host().node.links.sendApplicationMessage(to, { kind: PEER_MESSAGES.billing, payload });
   }
 
   #read(): Knowledge {

@@ -2,11 +2,13 @@
  * Lets a stopping node store a last backup, even if all nodes stop at once. Its snapshot has to come after the last write that
  * any stopping node acknowledges, and needs a majority. So stopping nodes tell each other what they are still doing, and wait.
  */
+
 import { setTimeout as pause } from 'node:timers/promises';
 import { MalformedError } from '../../base/bytes.ts';
 import { TICK_MS } from '../../base/limits.ts';
 import type { ApplicationMessage } from '../../consensus/cluster/messages.ts';
 import type { NodeId } from '../../consensus/paxos/ballot.ts';
+import { PEER_MESSAGES } from '../../service/api/peer-messages.ts';
 import type { ContinuousBackup } from '../../service/backup/continuous.ts';
 import type { Service } from './service.ts';
 
@@ -15,8 +17,6 @@ const SHUTDOWN_TIMEOUT_MS = 3_000;
 /** It counts from the start of the shutdown. */
 const LAST_BACKUP_TIMEOUT_MS = 7_000;
 
-/** The kind of its application messages. */
-export const DEPARTURE_MESSAGE = 2;
 /** A message is one byte with these bits, which say what its sender hasn't finished yet. */
 const [REQUESTS, SNAPSHOT] = [1, 2];
 
@@ -87,7 +87,7 @@ export class Departures {
 
   #tell(peer: NodeId): void {
     this.#links.sendApplicationMessage(peer, {
-      kind: DEPARTURE_MESSAGE,
+      kind: PEER_MESSAGES.departure,
       payload: Buffer.of(this.#unfinished),
     });
   }

@@ -39,6 +39,7 @@ import { HttpServer } from '../../protocols/http/server.ts';
 import { ScriptCache } from '../../protocols/resp/scripts/cache.ts';
 import { decodeScriptMessage, encodeScriptMessage } from '../../protocols/resp/scripts/peer-messages.ts';
 import { createRespServer, type RespServer } from '../../protocols/resp/server.ts';
+import { PEER_MESSAGES } from '../../service/api/peer-messages.ts';
 import type { NodeService } from '../../service/api/service.ts';
 import { type Access, NO_TOKENS } from '../../service/auth/access.ts';
 import { Authenticator } from '../../service/auth/authenticator.ts';
@@ -46,12 +47,11 @@ import { TokenReloader } from '../../service/auth/tokens.ts';
 import { openArchive } from '../../service/backup/archive/open.ts';
 import { ContinuousBackup } from '../../service/backup/continuous.ts';
 import type { Settings } from '../../service/settings.ts';
-import { HISTORY_MESSAGE } from '../../service/statistics/cluster-history.ts';
 import { Metrics, metered } from '../../service/statistics/metrics.ts';
 import { thresholdReporter } from '../../service/statistics/policy-metrics.ts';
 import { TraceFile } from '../../service/trace/file.ts';
-import { BILLING_MESSAGE, BillingExchange } from './billing-exchange.ts';
-import { DEPARTURE_MESSAGE, Departures } from './departures.ts';
+import { BillingExchange } from './billing-exchange.ts';
+import { Departures } from './departures.ts';
 import { checkExposure } from './exposure.ts';
 import { diskMonitor, spaceReporter } from './health.ts';
 import { readPolicies } from './policy-file.ts';
@@ -263,9 +263,9 @@ function linkOptionsOf(
       metrics.clusterHistory.linkUp(peer, links());
     },
     receive(from, message) {
-      if (message.kind === BILLING_MESSAGE) billing.receive(from, message);
-      else if (message.kind === HISTORY_MESSAGE) metrics.clusterHistory.receive(from, message);
-      else if (message.kind === DEPARTURE_MESSAGE) departures.receive(from, message);
+      if (message.kind === PEER_MESSAGES.billing) billing.receive(from, message);
+      else if (message.kind === PEER_MESSAGES.requestCounts) metrics.clusterHistory.receive(from, message);
+      else if (message.kind === PEER_MESSAGES.departure) departures.receive(from, message);
       else scripts.receive(from, decodeScriptMessage(message));
     },
   };

@@ -79,9 +79,9 @@ const CODES = {
   // Each takes a whole frame, whose rest is its payload.
   // An application message has this code plus its kind.
   application: 47,
+  linkProbe: 51,
   segment: 52,
   query: 53,
-  linkProbe: 55,
 } as const satisfies Record<CounterMessage['type'] | NodeMessage['type'] | LinkMessageType, number>;
 
 /** For rare messages with many fields. */

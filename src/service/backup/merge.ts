@@ -9,7 +9,7 @@ import type { BackupParser } from './file.ts';
 import type { BackupRow, NotedCounter } from './notes.ts';
 import { type BackupRecord, type CounterRecord, type EntryRecord, isEntry } from './records.ts';
 
-export interface Copy {
+export interface ClusterCopy {
   readonly summary: Pick<
     BackupParser['summary'],
     'position' | 'consistency' | 'partial' | 'damaged' | 'incomplete' | 'node'
@@ -21,7 +21,7 @@ export interface Copy {
 export type OnUncertain<C> = (copy: C, counter: string, amount: string) => void;
 
 /** Whether the copy has every counter that existed at its position. */
-export function isWhole({ summary }: Copy): boolean {
+export function isWhole({ summary }: ClusterCopy): boolean {
   return !summary.partial && summary.damaged === 0;
 }
 
@@ -29,7 +29,7 @@ export function isWhole({ summary }: Copy): boolean {
  * Sorts copies by which to believe among equally recent ones. A whole copy with all of its keys and holds comes first. After
  * that, a local export of 2.1 may have pending increments, which it doesn't note.
  */
-function ranked<C extends Copy>(copies: readonly C[]): C[] {
+function ranked<C extends ClusterCopy>(copies: readonly C[]): C[] {
   const rankOf = (copy: C) => {
     const { incomplete, consistency, position } = copy.summary;
     return [...[isWhole(copy), incomplete === 0, consistency === 'local'].map(Number), position].join(' ');
@@ -45,7 +45,7 @@ interface Claim<C> extends NotedCounter {
 }
 
 /** The latest first. The sort is stable, so the order of `copies` decides ties. */
-function claimsOn<C extends Copy>(
+function claimsOn<C extends ClusterCopy>(
   copies: readonly C[],
   rows: readonly (BackupRow | undefined)[],
 ): Claim<C>[] {
@@ -66,7 +66,7 @@ function claimsOn<C extends Copy>(
  * The copies whose entries are true of the latest claim, in order. The others only fill its gaps. An older write past a copy's
  * position may never have been chosen, so its key must not answer a retry.
  */
-function sourcesOf<C extends Copy>([latest, ...others]: readonly Claim<C>[]): C[] {
+function sourcesOf<C extends ClusterCopy>([latest, ...others]: readonly Claim<C>[]): C[] {
   if (latest === undefined) return [];
   if (isWhole(latest.copy) && latest.copy.summary.incomplete === 0) return [latest.copy];
   const isIncluded = ({ slot, asOf }: Claim<C>) => asOf === undefined || slot === latest.slot;
@@ -74,7 +74,7 @@ function sourcesOf<C extends Copy>([latest, ...others]: readonly Claim<C>[]): C[
 }
 
 /** Adds the pending increments of the other copies where the values prove that the latest one lacks them. */
-function recordOf<C extends Copy>(
+function recordOf<C extends ClusterCopy>(
   [latest, ...others]: readonly Claim<C>[],
   onUncertain: OnUncertain<C>,
 ): CounterRecord | null {
@@ -94,7 +94,7 @@ function recordOf<C extends Copy>(
 }
 
 /** Yields the counters and then the entries. It remembers a name for each counter that isn't simply taken from the latest whole copy. */
-export async function* mergedCopies<C extends Copy>(
+export async function* mergedCopies<C extends ClusterCopy>(
   given: readonly C[],
   onInvalid?: OnInvalid,
   onUncertain: OnUncertain<C> = () => {},

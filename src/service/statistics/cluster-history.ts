@@ -2,15 +2,14 @@
  * The request counts of the other nodes, which each one sends after every interval. A node's own history ends with its
  * process, and a chart without it would make the traffic that moves to the other nodes look like a spike.
  */
+
 import { z } from 'zod';
 import { HISTORY_INTERVAL_MS } from '../../base/limits.ts';
 import type { ApplicationMessage } from '../../consensus/cluster/messages.ts';
 import { parseJson } from '../../consensus/codec/configuration.ts';
 import type { NodeId } from '../../consensus/paxos/ballot.ts';
+import { PEER_MESSAGES } from '../api/peer-messages.ts';
 import { type ActivityHistory, HISTORY_MS, type Sample } from './history.ts';
-
-/** The `kind` of its application messages. */
-export const HISTORY_MESSAGE = 1;
 
 const MAX_SAMPLES = HISTORY_MS / HISTORY_INTERVAL_MS;
 const [SENDER, RECEIVER] = ['sender', 'receiver'];
@@ -107,5 +106,5 @@ export class ClusterHistory {
 }
 
 function encode(about: string, history: NodeHistory): ApplicationMessage {
-  return { kind: HISTORY_MESSAGE, payload: Buffer.from(JSON.stringify({ about, ...history })) };
+  return { kind: PEER_MESSAGES.requestCounts, payload: Buffer.from(JSON.stringify({ about, ...history })) };
 }

@@ -1,7 +1,9 @@
 /** The messages with which nodes share their Lua scripts. The links carry them as opaque application messages. */
+
 import { ByteReader, ByteWriter, MalformedError } from '../../../base/bytes.ts';
 import { MAX_ARGUMENT_BYTES } from '../../../base/limits.ts';
 import type { ApplicationMessage } from '../../../consensus/cluster/messages.ts';
+import { PEER_MESSAGES } from '../../../service/api/peer-messages.ts';
 
 /** `source` has one character per byte. Unless `request` is 0, the receiver sends a `scriptReply` with that number. */
 export type ScriptMessage = { readonly request: number } & (
@@ -19,9 +21,6 @@ export type ScriptMessage = { readonly request: number } & (
   /** `source` is set only in reply to `fetchScript`, if the sender has that script. */
   | { readonly type: 'scriptReply'; readonly source: string | null }
 );
-
-/** The `kind` of their application messages. */
-const SCRIPT_MESSAGE = 0;
 
 /** A payload starts with the position of its type. */
 const TYPES = ['storeScript', 'fetchScript', 'flushScripts', 'scriptReply'] as const;
@@ -44,12 +43,12 @@ export function encodeScriptMessage(message: ScriptMessage): ApplicationMessage 
     to.natural(message.isReferenced ? 1 : 0);
   } else if (message.type === 'fetchScript') to.characters(message.sha);
   else if (message.type === 'scriptReply') to.optional(message.source, encodeSource);
-  return { kind: SCRIPT_MESSAGE, payload: to.copied() };
+  return { kind: PEER_MESSAGES.script, payload: to.copied() };
 }
 
 /** Throws a MalformedError. */
 export function decodeScriptMessage({ kind, payload }: ApplicationMessage): ScriptMessage {
-  if (kind !== SCRIPT_MESSAGE) throw new MalformedError('application message', 'a known kind', kind);
+  if (kind !== PEER_MESSAGES.script) throw new MalformedError('application message', 'a known kind', kind);
   const from = new ByteReader(payload);
   const message = decode(from.natural('script message'), from);
   if (!from.isAtEnd) throw new MalformedError(message.type, `${from.position} bytes`, payload.length);
