@@ -1,4 +1,5 @@
 /** The commands that read backups, on a bucket that follows Amazon's documentation. */
+import { dirname } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { pathOf } from '../../src/service/backup/archive/archive.ts';
 import { openArchive } from '../../src/service/backup/archive/open.ts';
@@ -219,3 +220,19 @@ s3Test(
     t.is(bucket.calls.filter(({ action }) => action === 's3:GetObject').length, 2);
   },
 );
+
+s3Test('a node starts a new chain if its full file is moved to Glacier', async (t) => {
+  const bucket = await StrictBucket.start(t, store);
+  const cluster = await ProcessCluster.spawn(1, ['--backup', bucket.location, '--backup-interval', '200ms']);
+  t.teardown(() => cluster.dispose());
+  const node = (await cluster.configure()).nodes[0] as NodeProcess;
+  await node.request('POST', '/counter/n', '1');
+  const uploads = () => bucket.calls.filter(({ method }) => method === 'PUT').map(({ key }) => key);
+  await eventually('an incremental file is uploaded', async () => uploads()[1] ?? null);
+  const [full = ''] = uploads();
+  bucket.archived.add(full);
+  const elsewhere = () => uploads().filter((key) => dirname(key) !== dirname(full));
+  await eventually('a new chain has its full file', async () => elsewhere()[1] ?? null);
+  t.regex(node.log, new RegExp(`${full} was moved to Glacier`));
+  t.is(await restored(bucket), 1);
+});

@@ -65,6 +65,7 @@ export class StoredChain {
     const { path, size, tag = '' } = found;
     if (found.time < file.time) return `${path} does not belong to its chain`;
     if (size !== file.size) return `${path} has ${size} bytes instead of ${file.size}`;
+    if (found.isDoubtful) return `${path} was moved to Glacier`;
     if (tag === file.tag) return null;
     const hash = createHash('sha256');
     for (let start = 0; start < size; start += RANGE_BYTES) {
