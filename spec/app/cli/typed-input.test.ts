@@ -77,6 +77,17 @@ test('tokens add rejects a pasted prefix, and leaves the file alone', async (t) 
   t.is(await readFile(clean, 'utf8'), '[]');
 });
 
+test('import rejects a pasted prefix, unless a counter in the backup starts with it', async (t) => {
+  const { port } = await serve(t);
+  const [node, file] = [['--node', `127.0.0.1:${port}`], join(directory, 'backup.ndjson')];
+  for (const name of ['api:acme', 'odd*one']) await quorate('add', name, ...node);
+  await quorate('export', '--output', file, ...node);
+  const check = (prefix: string) =>
+    quorate('import', file, '--check', '--prefix', 'api:', '--prefix', prefix);
+  t.regex((await check('web:*')).errors, /wildcard/);
+  t.like(await check('odd*'), { code: 0 });
+});
+
 test('the options of a command take amounts and periods as they are typed', async (t) => {
   const { port } = await serve(t);
   const run = (...args: string[]) => quorate(...args, '--node', `127.0.0.1:${port}`, '--timeout', '1 minute');

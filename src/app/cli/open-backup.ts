@@ -10,6 +10,7 @@ import { quote } from '../../base/observe/quote.ts';
 import { unlessGiven } from '../../base/runtime/node-command.ts';
 import { PRIVATE_MODE } from '../../base/runtime/private-file.ts';
 import { governYoungGeneration } from '../../base/runtime/young-generation.ts';
+import { checkPrefix } from '../../counter/policy/prefixes.ts';
 import { lastOf } from '../../service/backup/archive/archive.ts';
 import { mergedChain } from '../../service/backup/archive/chain.ts';
 import { openToRestore } from '../../service/backup/archive/open.ts';
@@ -135,6 +136,7 @@ class Filter {
   readonly #names: ReadonlySet<string>;
   readonly #prefixes: readonly string[];
   readonly #missing: Set<string>;
+  readonly #unusedPrefixes: Set<string>;
   readonly #onRecord: OnRecord;
   #lastEntryAt = 0;
 
@@ -142,6 +144,7 @@ class Filter {
     this.#names = new Set(counter);
     this.#missing = new Set(counter);
     this.#prefixes = prefix;
+    this.#unusedPrefixes = new Set(prefix);
     this.#onRecord = onRecord;
   }
 
@@ -173,6 +176,8 @@ class Filter {
     try {
       for await (const record of parser.records(shown())) {
         if (!this.has(record.name)) continue;
+        for (const one of this.#unusedPrefixes)
+          if (record.name.startsWith(one)) this.#unusedPrefixes.delete(one);
         selected[isEntry(record) ? 'entries' : 'counters'] += 1;
         if (isEntry(record)) this.#lastEntryAt = Math.max(this.#lastEntryAt, timeOfEntry(record));
         else this.#missing.delete(record.name);
@@ -196,6 +201,7 @@ class Filter {
   /** Call this after `verify`. A mistyped name, or a moment after an erase, must not pass for a successful import. */
   expectCounters({ counters }: Summary, moment: string | undefined): void {
     const backup = moment === undefined ? 'the backup' : `the backup of ${moment}`;
+    for (const prefix of this.#unusedPrefixes) checkPrefix(prefix);
     if (counters === 0 && !this.#selectsAll) {
       const advice =
         moment === undefined ? '' : '. If it was deleted by then, pass an earlier time with --at';
