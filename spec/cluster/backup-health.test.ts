@@ -112,3 +112,19 @@ test.serial('a node that restarts while its directory is unusable knows its late
   await until(node, ({ error }) => error !== null);
   t.regex(await statusOf(node), /Backups are failing.*ENOTDIR.*Backups: the latest is \d+ (s|min) old/s);
 });
+
+test.serial('a restore names the node that the backup could not reach', async (t) => {
+  const location = await temporaryDirectory(t);
+  const { cluster, node } = await start(t, 3, location);
+  const absent = cluster.nodes[2] as NodeProcess;
+  await absent.stop('SIGKILL');
+  t.like(await node.request('POST', '/counter/n', '1'), { status: 200 });
+  const since = Date.now();
+  await until(node, ({ time }) => Date.parse(time ?? '') > since);
+  await cluster.dispose();
+  const empty = await ProcessCluster.spawn(1);
+  t.teardown(() => empty.dispose());
+  const { code, errors } = await quorate('restore', location, '--members', empty.nodes[0]?.node ?? '');
+  t.is(code, 0, errors);
+  t.true(errors.includes(`Warning: ${absent.node} could not be reached for the backup`), errors);
+});

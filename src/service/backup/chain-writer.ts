@@ -27,6 +27,8 @@ const HOUR = 3_600_000;
 const CHAIN = { age: 6 * HOUR, bytes: 16_777_216, files: 2_400 };
 /** Each chain gets a random share of those limits, at least this one, so that the nodes don't all write their full files at once. */
 const MIN_SHARE = 0.75;
+/** This takes a few milliseconds. */
+const URGENT_ROWS_PER_TURN = 512;
 /** zlib takes one turn of the event loop for each chunk of its output, so a chunk must fit a piece of the file. */
 const GZIP = { level: 4, chunkSize: 131_072 };
 
@@ -49,6 +51,8 @@ export interface FileObserver {
   snapshotTaken(backup: Export): void;
   /** The archive has taken or returned some data. */
   progressed(): void;
+  /** Whether finishing the file matters more than the latency of requests. */
+  isUrgent(): boolean;
 }
 
 export class NoSnapshot extends Error {
@@ -182,7 +186,7 @@ export class ChainWriter {
       if (isFull) this.effort = performance.now() - began;
       return new Promise<void>(nextTurn);
     };
-    const file = writeBackup(provenance, backup, pace, () => this.#rowsPerTurn());
+    const file = writeBackup(provenance, backup, pace, () => this.#rowsPerTurn(observer));
     const written = await putFile(archive, path, file, this.#closing.signal);
     this.#checksum = written.sha256;
     const { counters, entries, size: bytes } = written;
@@ -196,10 +200,13 @@ export class ChainWriter {
    * The store makes at most one write per turn of the event loop, so reading twice as many rows as that write had
    * lets even a saturated node finish each file before the next one is due.
    */
-  #rowsPerTurn(): number {
+  #rowsPerTurn(observer: FileObserver): number {
     // The sets of a closed writer belong to others by now.
     this.#closing.signal.throwIfAborted();
-    const rows = Math.max(EXPORTED_PER_TURN, 2 * this.#rowsWritten);
+    const rows = Math.max(
+      observer.isUrgent() ? URGENT_ROWS_PER_TURN : EXPORTED_PER_TURN,
+      2 * this.#rowsWritten,
+    );
     this.#rowsWritten = 0;
     return rows;
   }

@@ -5,7 +5,13 @@ import { throttled } from '../../base/observe/throttle.ts';
 import type { StoreWrite } from '../../consensus/store/store.ts';
 import type { Export } from '../api/execute.ts';
 import { prune } from './archive/prune.ts';
-import { ChainWriter, NoSnapshot, type Source, type WriterOptions } from './chain-writer.ts';
+import {
+  ChainWriter,
+  type FileObserver,
+  NoSnapshot,
+  type Source,
+  type WriterOptions,
+} from './chain-writer.ts';
 import type { BackupHealth } from './health.ts';
 import type { BackupLedger } from './ledger.ts';
 import type { StoredChain } from './stored-chain.ts';
@@ -26,16 +32,19 @@ export interface ChainsOptions extends WriterOptions {
 }
 
 /** Is told what an attempt is waiting for. */
-export interface AttemptObserver {
+export interface AttemptObserver extends Omit<FileObserver, 'snapshotTaken'> {
   /** Until the next call of `progressed`, the archive is not to blame for a delay. */
   paused(): void;
-  /** The archive has taken or returned some data. */
-  progressed(): void;
   /** The other nodes are no longer needed for this file. */
   snapshotTaken(): void;
 }
 
-const UNOBSERVED: AttemptObserver = { paused() {}, progressed() {}, snapshotTaken() {} };
+const UNOBSERVED: AttemptObserver = {
+  paused() {},
+  progressed() {},
+  snapshotTaken() {},
+  isUrgent: () => false,
+};
 
 /** The next chain. Its first files are written beside those of the current one, so that a long full file leaves no gap. */
 interface Successor {
@@ -154,7 +163,7 @@ export class Chains {
     };
     try {
       progress.paused();
-      const bytes = await writer.write({ snapshotTaken, progressed: progress.progressed });
+      const bytes = await writer.write({ ...progress, snapshotTaken });
       this.#health.bytes += bytes;
       const damage = await this.#check(writer.chain, progress);
       if (damage !== null) throw new Error(damage);

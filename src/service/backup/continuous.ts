@@ -155,6 +155,8 @@ export class ContinuousBackup {
     const attempt = async () => {
       if (this.#state === 'closed') return false;
       let isPaused = false;
+      const urgentAt = performance.now() + this.#options.interval / 2;
+      const isUrgent = () => this.#state === 'stopping' || performance.now() > urgentAt;
       const stall = setTimeout(() => isPaused || this.#failed(STALLED), STALL_MS).unref();
       const late = Math.max(this.#options.interval, MIN_DELAY_MS.busy);
       const skips = setInterval(() => this.#failed(this.health.error ?? SKIPPED), late).unref();
@@ -163,7 +165,7 @@ export class ContinuousBackup {
         stall.refresh();
       };
       try {
-        await work({ paused: pauseIf(true), progressed: pauseIf(false), snapshotTaken() {} });
+        await work({ paused: pauseIf(true), progressed: pauseIf(false), snapshotTaken() {}, isUrgent });
         return true;
       } catch (error) {
         this.#failed(this.#reasonFor(error));
