@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import test from 'ava';
 import { ERRORS, isErrorCode } from '../../src/base/error-codes.ts';
 import { OUTCOMES } from '../../src/service/api/outcome.ts';
+import { ROWS } from './billing/table.ts';
+import { sourceOf } from './sources.ts';
 
 const root = join(import.meta.dirname, '../..');
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
@@ -82,9 +84,19 @@ test('the Python and Go clients know the codes that the contract names', (t) => 
   const overLimit = quotedIn(sectionOf('Wait after a rejection'));
   t.deepEqual(
     overLimit.map((code) => isErrorCode(code) && ERRORS[code].status),
-    Array(5).fill(409),
+    Array(4).fill(409),
   );
   const final = [...exceptions].filter(([, { report }]) => report !== 'Unknown').map(([code]) => code);
-  for (const path of ['clients/python/src/quorate/_cluster.py', 'clients/go/request.go'])
-    for (const code of [...overLimit, ...final]) t.true(read(path).includes(`"${code}"`), `${path}: ${code}`);
+  for (const language of ['Python', 'Go'] as const) {
+    const source = sourceOf(language);
+    for (const code of [...overLimit, ...final]) t.true(source.includes(`"${code}"`), `${language}: ${code}`);
+  }
+});
+
+test("the contract's table of requests is the one that every middleware is tested with", (t) => {
+  const word = (flag: boolean) => (flag ? 'yes' : 'no');
+  t.deepEqual(
+    rowsOf('Limit and bill incoming requests'),
+    ROWS.map(({ title, isChecked, isBilled }) => [title, word(isChecked), word(isBilled)]),
+  );
 });

@@ -3,18 +3,47 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 
+export interface Charge {
+  readonly name: string;
+  readonly amount: string;
+  readonly min?: string;
+  readonly max?: string;
+}
+
 export type Command =
   | { op: 'connect'; nodes: readonly string[]; token: string; timeoutMs: number; attemptTimeoutMs: number }
   | { op: 'add'; name: string; amount: string; key?: string; limit?: string }
+  | { op: 'addAll'; counters: readonly Charge[]; key?: string }
+  | { op: 'addMany'; counters: readonly (Charge & { key?: string })[] }
+  | { op: 'get'; name: string }
+  | { op: 'getMany'; names: readonly string[] }
+  | { op: 'set'; name: string; value: string }
+  | { op: 'delete'; name: string }
+  | { op: 'list'; prefix: string }
+  | { op: 'sum'; prefix: string }
+  | { op: 'available'; name: string }
+  | { op: 'watch'; name: string; until: string }
+  | { op: 'hold'; name: string; amount: string; id: string; ttlMs: number; limit?: string }
+  | { op: 'setPlan'; name: string; plan: string; key?: string }
+  | { op: 'block'; name: string; id: string }
+  | { op: 'unblock'; name: string; id: string }
+  | { op: 'grant'; name: string; id: string; amount: string }
+  | { op: 'usage'; name: string }
   | { op: 'start'; name: string; amount: string; ttlMs: number; limit?: string }
-  | { op: 'finish'; report?: string; fails?: true };
+  | { op: 'report'; amount: string }
+  | { op: 'finish'; report?: string; fails?: true }
+  | { op: 'close' }
+  | { op: 'together'; commands: readonly Command[] };
 
 export interface Reply {
-  readonly outcome: 'ok' | 'rejected' | 'not-counted' | 'mismatch' | 'unknown';
+  readonly outcome: 'ok' | 'rejected' | 'contention' | 'not-counted' | 'mismatch' | 'unknown';
   readonly value?: string;
   readonly code?: string;
   readonly replayed?: boolean;
   readonly retryAfter?: number | null;
+  readonly key?: string | null;
+  readonly names?: readonly string[];
+  readonly replies?: readonly Reply[];
 }
 
 export class Driver {

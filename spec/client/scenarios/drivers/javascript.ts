@@ -38,7 +38,7 @@ async function perform(command: Command): Promise<Reply> {
   if (command.op === 'connect') {
     const { nodes, token, timeoutMs, attemptTimeoutMs } = command;
     quorate = new Quorate({ nodes, token, timeout: timeoutMs, attemptTimeout: attemptTimeoutMs });
-  } else await (command.op === 'start' ? start(command) : finish(command));
+  } else await (command.op === 'start' ? start(command) : finish(command as Ending));
   return { outcome: 'ok' };
 }
 
