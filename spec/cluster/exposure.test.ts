@@ -54,7 +54,7 @@ async function machines(t: ExecutionContext) {
       return log.includes('backups disabled') ? log : null;
     });
   };
-  return { cwd, run, start };
+  return { cwd, run, start, stop };
 }
 
 /** The status of an increment from this process, which is on none of the machines, or the error's code. */
@@ -122,4 +122,12 @@ onMachines('--open and its variable serve other machines, with a warning', async
   for (const log of logs) t.regex(log, /authentication disabled/);
   t.is((await run(1, `quorate members add ${FIRST} ${SECOND}`)).code, 0);
   t.truthy(await eventually('a write', async () => (await increment(SECOND)) === 200 || null));
+});
+
+onMachines('a member that other machines know does not fall back to loopback', async (t) => {
+  const { run, start, stop } = await machines(t);
+  await start(1, '--open');
+  t.is((await run(1, `quorate members add ${FIRST}`)).code, 0);
+  await stop();
+  await t.throwsAsync(start(1), { message: /without tokens, serving HTTP.*quorate tokens add.*--open/s });
 });

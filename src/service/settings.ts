@@ -10,6 +10,8 @@ import { countIn, millisecondsIn } from '../counter/policy/syntax.ts';
 export interface Settings {
   readonly id: string;
   readonly listen: ListenAddress;
+  /** Set if nobody has chosen `listen`. */
+  readonly isListenDefault?: boolean;
   /** The address to listen on for Redis clients. Without it, the Redis protocol is disabled. */
   readonly redis?: ListenAddress;
   /** The address to listen on for Envoy's rate limit service. Without it, gRPC is disabled. */

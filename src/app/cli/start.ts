@@ -21,11 +21,12 @@ const NO_BACKUP_ADVICE =
 export async function startAction(id: string, options: StartOptions, command: Command): Promise<void> {
   // Commander turns a flag on whenever its variable is set, even to "false".
   const open = command.getOptionValueSource('open') === 'env' ? isOpenByVariable() : options.open === true;
-  const settings = { ...options, id, open, listen: options.listen ?? defaultListen({ ...options, open }) };
+  const listen = options.listen ?? defaultListen({ ...options, open });
+  const settings = { ...options, id, open, listen, isListenDefault: options.listen === undefined };
   const log = await runNode(settings);
   if (openAddresses(settings).length > 0)
     log('warn', 'authentication disabled', { advice: OPEN_NODE_ADVICE });
-  if (options.listen === undefined && isLoopback(settings.listen.host))
+  if (settings.isListenDefault && isLoopback(listen.host))
     log('info', 'listening on loopback only', { advice: LOOPBACK_ADVICE });
   if (!settings.backup) log('info', 'backups disabled', { advice: NO_BACKUP_ADVICE });
 }

@@ -5,6 +5,7 @@ import {
   isLoopback,
   type ListenAddress,
 } from '../../consensus/cluster/addresses.ts';
+import type { NodeStore } from '../../consensus/store/store.ts';
 import type { Settings } from '../../service/settings.ts';
 
 export const ALL_ADDRESSES: ListenAddress = { host: '::', port: DEFAULT_PORT };
@@ -46,6 +47,23 @@ export function checkExposure(settings: Settings): void {
       'If you trust everything that can reach this machine, pass --open or set QUORATE_OPEN=true instead.',
     ].join('\n'),
   );
+}
+
+/**
+ * Throws if a member that other machines know has ended up on loopback by default, as after an upgrade from 2.x
+ * without new options. It would look healthy to its supervisor, and be cut off.
+ */
+export async function checkMemberExposure(
+  settings: Settings,
+  store: Pick<NodeStore, 'membership' | 'close'>,
+): Promise<void> {
+  if (!settings.isListenDefault || store.membership === null || isLoopback(store.membership.address)) return;
+  try {
+    checkExposure({ ...settings, listen: ALL_ADDRESSES });
+  } catch (error) {
+    await store.close();
+    throw error;
+  }
 }
 
 function authenticatesPeers({ secret, tlsCa }: Settings): boolean {

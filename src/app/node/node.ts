@@ -52,7 +52,7 @@ import { thresholdReporter } from '../../service/statistics/policy-metrics.ts';
 import { TraceFile } from '../../service/trace/file.ts';
 import { BillingExchange } from './billing-exchange.ts';
 import { Departures } from './departures.ts';
-import { checkExposure } from './exposure.ts';
+import { checkExposure, checkMemberExposure } from './exposure.ts';
 import { diskMonitor, spaceReporter } from './health.ts';
 import { readPolicies } from './policy-file.ts';
 import { createService, type Service } from './service.ts';
@@ -589,6 +589,7 @@ async function openStore(
         checkpointed,
         space,
       });
+      await checkMemberExposure(settings, store);
       return { store, damaged: damaged.promise };
     } catch (error) {
       if (!(error instanceof StoreInUseError) || performance.now() > deadline) throw error;
