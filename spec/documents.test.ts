@@ -110,13 +110,6 @@ test('the index links to every page', (t) => {
     t.true(index.includes(`](${page.slice('docs/'.length)})`), page);
 });
 
-test('the index of findings links to every script', (t) => {
-  const linked = [...read('findings/README.md').matchAll(/\]\((.+)\)/g)].map(([, name = '']) =>
-    join('findings', name),
-  );
-  t.deepEqual(linked.sort(), files('findings', '.sh').sort());
-});
-
 test('every file and function that the docs mention exists', (t) => {
   for (const document of documents) {
     for (const [, path = '', functions = ''] of read(document).matchAll(

@@ -644,7 +644,7 @@ test.serial('invalid options throw when the middleware is created', (t) => {
 test.serial('a Fetch handler gets all of its arguments, and may return any response', async (t) => {
   const limited = clientOf().middleware.fetch({ name: () => 'api:responses', fail: 'closed' });
   const handler = limited((_, response: Response | undefined) => response);
-  // Deno 2.9.10 would otherwise omit them: see findings/deno-serve-omits-rest-arguments.sh.
+  // Deno 2.9.10 would otherwise omit them.
   t.is(handler.length, 2);
   const respond = (response?: Response) => handler(new Request('http://app'), response);
   const reused = new Response(null, { status: 204 });

@@ -193,7 +193,7 @@ test('a watch closes its connection when its signal aborts or its loop exits', a
   for await (const _ of quorate.watch('seats', { signal: controller.signal })) t.fail();
 });
 
-// Node.js 26.15 keeps connecting for 10 s after a fetch is aborted (findings/node-fetch-connects-after-an-abort.sh).
+// Node.js 26.15 keeps connecting for 10 s after a fetch is aborted.
 test('on Node.js, watches and reports use the same transport as other calls', async (t) => {
   const modes: unknown[] = [];
   const quorate = await clientOf(t, (request, response) => {

@@ -44,7 +44,7 @@ function onEachRuntime(
   }
 }
 
-// Bun 1.3.14 and 1.4.0 drop the type once `body` is read: see findings/bun-changes-the-type-of-a-text-response.sh.
+// Bun 1.3.14 and 1.4.0 drop the type once `body` is read.
 // Deno 2.9.6 drops the length.
 for (const [runtime, flags] of Object.entries({ bun: [], deno: ['run', '--no-lock', '--allow-net'] }))
   (isInstalled(runtime) ? test : test.skip)(

@@ -32,8 +32,8 @@ function substitute(module: string, config: string): string {
 
 /**
  * Declares all variables together, because tla-checker keeps only the last declaration, and reverses the definitions.
- * tla-checker inlines an operator that is already defined, and then confuses its parameters with the caller's names
- * (findings/tla-checker-passes-a-false-invariant.sh). It calls an operator that is defined later instead.
+ * tla-checker inlines an operator that is already defined, and then confuses its parameters with the caller's names,
+ * so version 0.9 can pass a false invariant. It calls an operator that is defined later instead.
  */
 function reorder(module: string): string {
   const units = module.split(/^(?=\w)/m);

@@ -115,7 +115,7 @@ test('the young generation grows with the time spent collecting it, within secon
   );
 });
 
-test('V8 keeps the young generation at the governed size (Node.js 26.10, findings/v8-semi-space-growth-factor.sh)', (t) => {
+test('V8 keeps the young generation at the governed size (Node.js 26.10)', (t) => {
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8';
     import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../../src/base/runtime/young-generation.ts'))};

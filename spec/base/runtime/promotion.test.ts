@@ -40,7 +40,7 @@ const watchdog = new Watchdog(600_000, () => new Error());
 
 for (const [what, request] of Object.entries<(id: number) => unknown>({
   "a write's statistics": (id) => activity.record(id.toFixed(), 1, 0, { ...UNBOUNDED, max: BigInt(id) }),
-  // In Node.js 26, see findings/v8-keeps-the-strings-of-numbers.sh.
+  // Node.js 26.10 keeps the string of a number in the old generation, unless it comes from `toFixed`.
   'a slot token': (slot) => slotToken({ ballot: startOf(1), slot }),
   'a guarded flush': () => watchdog.guard(Promise.resolve()).then(() => {}),
   'a name that comes and goes': (id) => [names.set(id.toFixed(), id), names.delete(id.toFixed())],

@@ -258,7 +258,7 @@ test('connections of the same age are not all closed at once', async (t) => {
   t.true(new Set(counts).size > 3, `${counts}`);
 });
 
-// After its own GOAWAY, Node.js 26 ignores new streams: findings/node-ignores-streams-after-a-graceful-goaway.sh.
+// After its own GOAWAY, Node.js 26 ignores new streams.
 for (const cause of ['its maximum age', 'its maximum age with TLS', 'a shutdown'])
   test(`a call that crosses the GOAWAY for ${cause} is served once`, async (t) => {
     const hasTls = cause.endsWith('TLS');
@@ -325,7 +325,7 @@ test('a deadline with a fraction, as @connectrpc/connect 2.4.1 sends it, is hono
   t.like(await client.send(BODY, { 'grpc-timeout': '60000.0m' }), OK);
 });
 
-// See findings/grpc-js-hedges-through-a-pushback.sh and findings/grpc-js-waits-for-a-retry-it-never-sends.sh.
+// grpc-js 1.14.7 keeps hedging through a pushback, and waits out the delay of a retry that its budget won't let it send.
 for (const [name, policy] of Object.entries({
   hedgingPolicy: { hedgingDelay: '30s', nonFatalStatusCodes: ['UNAVAILABLE'] },
   retryPolicy: {

@@ -83,7 +83,7 @@ test('a limit of 0 rejects every request, without Retry-After', async (t) => {
   t.like(await check('limit=0/1m&unavailable=allow'), { status: 429, headers: { 'retry-after': undefined } });
 });
 
-// openai 7.79.0 and @anthropic-ai/sdk 1.25.0 obey this header: see findings/llm-sdks-ignore-a-long-retry-after.sh.
+// openai 7.79.0 and @anthropic-ai/sdk 1.25.0 obey this header.
 test('a rejection tells SDKs not to retry, unless a wait of up to a minute helps', async (t) => {
   for (const [options, expected] of [
     ['limit=1/1m', undefined],

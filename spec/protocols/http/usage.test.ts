@@ -190,7 +190,7 @@ test('CSV quotes names, and keeps a spreadsheet from running them', async (t) =>
   );
 });
 
-// DuckDB 2.0.0 ignores all quotes in a file unless its first rows have some (findings/duckdb-keeps-the-quotes-of-a-late-field.sh).
+// DuckDB 2.0.0 ignores all quotes in a file unless its first rows have some.
 test('CSV has a quoted field in its header, even if no name needs quotes', async (t) => {
   const { send } = await start(t);
   t.regex(await send('GET', '/usage?format=csv'), /^name,.*,"\w+"/);

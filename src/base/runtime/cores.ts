@@ -7,7 +7,7 @@ export function availableCores(root = '/'): number {
   return Math.min(availableParallelism(), quotaOfCgroupV1(root));
 }
 
-/** In Node.js 26.15, `availableParallelism` misses this quota (findings/node-misses-the-cpu-quota-of-cgroup-v1.sh). */
+/** In Node.js 26.15, `availableParallelism` misses this quota. */
 function quotaOfCgroupV1(root: string): number {
   try {
     const memberships = readFileSync(join(root, 'proc/self/cgroup'), 'utf8');

@@ -20,7 +20,7 @@ function hashOf(name: string): number {
 
 /**
  * A map from short-lived names to values, in insertion order. A Map interns its string keys, which puts each new name in the
- * old generation until the next full collection (findings/v8-map-moves-its-keys-to-the-old-generation.sh).
+ * old generation until the next full collection, as of Node.js 26.10.
  */
 export class NameMap<V extends object | number> {
   /** Most maps stay empty. */

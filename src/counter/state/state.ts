@@ -395,7 +395,7 @@ function applyKeys(
  * counter would be shorter, but it would start over when the record is purged.
  */
 function firstTagOf({ origin, number }: OperationBatch): number {
-  // `toFixed` keeps the string out of the old generation (findings/v8-keeps-the-strings-of-numbers.sh).
+  // `toFixed` keeps the string out of the old generation, where Node.js 26.10 puts that of a template.
   const name = `${number.sequence.toFixed()}/${origin}/${number.incarnation}`;
   return 1 + hashName(name, 1) * 2 ** 22 + (hashName(name, 2) >>> 8);
 }

@@ -6,7 +6,7 @@ const SHUTDOWN_NOTICE = Buffer.from('0000080700000000007fffffff00000000', 'hex')
 
 /**
  * Carries an HTTP/2 session's bytes, so that we can add the one frame that node:http2 can't send: after any GOAWAY of its own,
- * it ignores the streams that are already on their way (findings/node-ignores-streams-after-a-graceful-goaway.sh).
+ * it ignores the streams that are already on their way, as of Node.js 26.15.
  */
 export class Wire extends Duplex {
   readonly #socket: Socket;

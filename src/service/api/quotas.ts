@@ -155,7 +155,7 @@ export function rateLimitHeaders(quotas: readonly Quota[], now: number): Headers
       seconds === null ? `;r=${units};a=${units}` : `;r=${units};t=${seconds};a=${units};w=${seconds}`,
     );
   }
-  // Unlike `+`, `join` keeps JSON.stringify fast (findings/v8-stringifies-slowly-for-one-concatenated-string.sh).
+  // Unlike `+`, `join` keeps JSON.stringify fast in Node.js 26.15.
   return { 'RateLimit-Policy': policies.join(''), RateLimit: states.join('') };
 }
 

@@ -26,13 +26,13 @@ export function slotToken(vote: Slot): string {
     const parts = [[epoch, term, round].map(sortable).join(''), node.slice(0, NODE_DIGITS), ''];
     cached = { ballot, prefix: parts.join('-') };
   }
-  // Unlike `+`, `join` keeps JSON.stringify fast (findings/v8-stringifies-slowly-for-one-concatenated-string.sh).
+  // Unlike `+`, `join` keeps JSON.stringify fast in Node.js 26.15.
   return [cached.prefix, sortable(slot)].join('');
 }
 
 /** Decimal digits after a letter for their count, so that 10 sorts above 9. */
 function sortable(number: number): string {
-  // `toFixed` keeps the string out of the old generation (findings/v8-keeps-the-strings-of-numbers.sh).
+  // `toFixed` keeps the string out of the old generation, where Node.js 26.10 puts that of a template.
   const digits = number.toFixed();
   return LENGTHS.charAt(digits.length) + digits;
 }

@@ -163,7 +163,7 @@ function primaryOf(nodes: RedisCluster['nodes']) {
   });
 }
 
-// valkey-glide 2.5.3 waits for a majority of equal topologies: see findings/glide-waits-for-equal-topologies.sh.
+// valkey-glide 2.5.3 waits for a majority of equal topologies.
 test.serial(
   'cluster clients start with any addresses, and fail over when the primary is killed',
   async (t) => {

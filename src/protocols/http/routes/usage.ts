@@ -131,8 +131,7 @@ function csvLine(row: Readonly<Record<string, unknown>>): string {
 }
 
 /**
- * DuckDB 2.0 ignores all quotes in a file unless its first rows have some, and would misread a later name such as `a;b`
- * (findings/duckdb-keeps-the-quotes-of-a-late-field.sh).
+ * DuckDB 2.0 ignores all quotes in a file unless its first rows have some, and would misread a later name such as `a;b`.
  */
 const QUOTED_COLUMN = 'over';
 
