@@ -75,7 +75,7 @@ export class ChainWriter {
   #rowsWritten = 0;
   #storeSize = 0;
   #checksum: string | undefined;
-  #wasSetBack = false;
+  #isBroken = false;
 
   constructor(node: Source, options: WriterOptions) {
     this.#node = node;
@@ -98,10 +98,7 @@ export class ChainWriter {
   }
 
   get canContinue(): boolean {
-    const isTooLong = this.chain.files.length >= 2 * CHAIN.files;
-    return (
-      this.chain.isWhole && !isTooLong && !this.#wasSetBack && !this.#changes.some((set) => set.hasFailed)
-    );
+    return this.chain.isWhole && !this.#isBroken && this.chain.files.length < 2 * CHAIN.files;
   }
 
   /** Whether more names are waiting on disk than the store has rows, so that a full file would be cheaper than the next one. */
@@ -124,11 +121,11 @@ export class ChainWriter {
     const deadline = setTimeout(backup.close, MAX_SNAPSHOT_AGE_MS).unref();
     try {
       observer.snapshotTaken(backup);
-      for (const set of changes) await set.settled();
       const time = backup.taken.from;
-      // The file's name would sort before that of its predecessor.
-      this.#wasSetBack = time <= (this.chain.files.at(-1)?.time ?? -Infinity);
-      if (this.#wasSetBack) throw new Error('the clocks were set back, so a new chain has to start');
+      await this.#expectLink(changes, time).catch((error: unknown) => {
+        this.#isBroken = true;
+        throw error;
+      });
       const { size, digest } = await this.#upload(backup, observer);
       this.chain.files.push({ time, size, digest, tag: null, at });
       for (const set of this.#changes.splice(0, changes.length)) set.close();
@@ -144,6 +141,14 @@ export class ChainWriter {
     this.#closing.abort();
     for (const set of new Set([...this.#changes, ...this.#recording])) set.close();
     [this.#changes, this.#recording] = [[], []];
+  }
+
+  /** Rejects if a file with these changes can't follow the previous one. */
+  async #expectLink(changes: readonly ChangedRows[], time: number): Promise<void> {
+    for (const set of changes) await set.settled();
+    // The file's name would sort before that of its predecessor.
+    if (time <= (this.chain.files.at(-1)?.time ?? -Infinity))
+      throw new Error('the clocks were set back, so a new chain has to start');
   }
 
   async #snapshot(): Promise<Export> {

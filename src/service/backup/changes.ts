@@ -49,10 +49,6 @@ export class ChangedRows implements RowSink {
     return this.#file?.size ?? 0;
   }
 
-  get hasFailed(): boolean {
-    return this.#failure !== null;
-  }
-
   /** Waits for the disk, and rejects if names were lost. */
   async settled(): Promise<void> {
     await this.#spilling;
