@@ -11,8 +11,8 @@ const ROUNDS = 80;
 /** Its faults last for a number of requests. */
 class FaultyArchive extends MemoryArchive {
   errors = 0;
-  /** What the next put does after it has read its file. */
-  nextPut: 'stores' | 'stores and fails' | 'drops' = 'stores';
+  /** What the next put does with its file. */
+  nextPut: 'stores' | 'fails' | 'stores and fails' | 'drops' = 'stores';
   /** Runs once, before the next put stores its file. */
   duringPut = () => {};
   /** While it is unmounted, `files` is the empty mount point, and this has the volume. */
@@ -51,6 +51,7 @@ class FaultyArchive extends MemoryArchive {
     const [outcome, during] = [this.nextPut, this.duringPut];
     [this.nextPut, this.duringPut] = ['stores', () => {}];
     during();
+    if (outcome === 'fails') throw new Error('the disk is full');
     await super.put(path, content);
     if (outcome === 'drops') this.files.delete(path);
     if (outcome === 'stores and fails') throw new Error('the connection was reset');
@@ -75,7 +76,7 @@ function damage(random: SeededRandom, archive: FaultyArchive): void {
   };
   random.pick<() => unknown>([
     () => files.set(path, bytes.subarray(0, random.pick([0, bytes.length >> 1]))),
-    () => files.set(path, Buffer.from(bytes).fill('?', bytes.length >> 1, (bytes.length >> 1) + 8)),
+    () => files.set(path, Buffer.from(bytes.map((byte, at) => (at === bytes.length >> 1 ? ~byte : byte)))),
     () => files.set(path, files.get(random.pick(paths)) as Buffer),
     () => files.delete(path),
     () => deleteUnder(random.below(3)),
@@ -112,8 +113,9 @@ for (const seed of seeds(4, 200)) {
       const event = random.below(16);
       if (event < 3) damage(random, archive);
       else if (event === 3 && !hasShortChains) archive.duringPut = () => damage(random, archive);
-      else if (event < 6) archive.errors = 1 + random.below(5);
-      else if (event === 6) archive.nextPut = random.pick(['stores and fails', 'drops'] as const);
+      else if (event < 5) archive.errors = 1 + random.below(5);
+      else if (event < 7)
+        archive.nextPut = random.pick(['fails', 'fails', 'stores and fails', 'drops'] as const);
       else if (event === 7) nodes.cluster.isolate(random.pick(NODES));
       else if (event === 8) nodes.cluster.connectAll();
       write();
