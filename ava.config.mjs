@@ -26,7 +26,7 @@ const EXTENDED = [
   'spec/consensus/codec/{messages,state}.test.ts',
   'spec/consensus/engine/overload.test.ts',
   'spec/consensus/membership/{changes,repair}.test.ts',
-  'spec/consensus/store/{bad-pages,bit-flips,check,crash,damage,disk-scrubber,exclusion,full-disk,lmdb-store,power-cut,repair,snapshot,space,witnesses}.test.ts',
+  'spec/consensus/store/**/{bad-pages,bit-flips,check,crash,damage,disk-scrubber,exclusion,full-disk,lmdb-store,power-cut,repair,snapshot,space,witnesses}.test.ts',
   'spec/consensus/sync/{catch-up,purge}.test.ts',
   'spec/consensus/transport/{chaos,congestion,link,links,mesh,security}.test.ts',
   'spec/counter/{account-model,chosen,model,operation,scripts,state-size}.test.ts',

@@ -22,6 +22,7 @@ const documents = [
   'spec/client/scenarios/README.md',
   'examples/README.md',
   'src/consensus/README.md',
+  'src/consensus/store/README.md',
   ...files('docs', '.md'),
 ];
 const reference = read('docs/reference.md');

@@ -3,7 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { z } from 'zod';
-import { MANIFEST_FILE } from '../../src/consensus/store/manifest.ts';
+import { MANIFEST_FILE } from '../../src/consensus/store/directory/manifest.ts';
 import { slow, slowTest } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';

@@ -4,7 +4,7 @@ import { existsSync, globSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { compareVotes } from '../../src/consensus/paxos/ballot.ts';
-import { withStoredSnapshot } from '../../src/consensus/store/offline.ts';
+import { withStoredSnapshot } from '../../src/consensus/store/repair/offline.ts';
 import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 import { eventually, NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 import { play, type Report, reportsOn, setStage } from './recording.ts';

@@ -8,7 +8,7 @@ import { mutate, type TestedMutant } from './mutant.ts';
 type AdmissionMutant = Omit<TestedMutant, 'breaks'>;
 
 const REPAIR = 'consensus/membership/repair.test.ts';
-const REPAIR_ON_DISK = 'consensus/store/repair.test.ts';
+const REPAIR_ON_DISK = 'consensus/store/repair/repair.test.ts';
 
 const REPAIR_MUTANTS: readonly AdmissionMutant[] = [
   {
@@ -55,21 +55,21 @@ const REPAIR_MUTANTS: readonly AdmissionMutant[] = [
   },
   {
     name: 'repair: pending increments in the old data are overlooked',
-    file: 'consensus/store/repair.ts',
+    file: 'consensus/store/repair/repair.ts',
     from: 'hasPending ? null :',
     to: 'false ? null :',
     test: [REPAIR_ON_DISK, 'a store with pending increments'],
   },
   {
     name: 'repair: a record that cannot be decoded counts as damage',
-    file: 'consensus/store/manifest.ts',
+    file: 'consensus/store/directory/manifest.ts',
     from: 'isDamage(error) ? undefined : true',
     to: 'undefined',
     test: [REPAIR_ON_DISK, 'errors of decoding'],
   },
   {
     name: 'repair: a store is reinstated after its replacement has joined',
-    file: 'consensus/store/reinstate.ts',
+    file: 'consensus/store/repair/reinstate.ts',
     from: ' && !contents.membership',
     to: '',
     test: [REPAIR_ON_DISK, 'a store is not reinstated'],

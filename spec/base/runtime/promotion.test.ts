@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import { v8Flags } from '../../../src/base/runtime/node-command.ts';
 import { startOf } from '../../../src/consensus/paxos/ballot.ts';
-import { NameMap } from '../../../src/consensus/store/name-map.ts';
+import { NameMap } from '../../../src/consensus/store/tables/name-map.ts';
 import { Watchdog } from '../../../src/consensus/store/watchdog.ts';
 import { UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
 import { slotToken } from '../../../src/service/api/slot.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { MAX_PARKED_KEYS, PREFETCH_TIMEOUT_TICKS } from '../../../src/consensus/engine/prefetcher.ts';
-import { PageFaults } from '../../../src/consensus/store/page-faults.ts';
+import { PageFaults } from '../../../src/consensus/store/lmdb/page-faults.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { keyed } from '../../counter/batches.ts';
 import { commitPoints, names, write } from '../sync/steps.ts';

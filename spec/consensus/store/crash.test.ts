@@ -1,5 +1,5 @@
 import test from 'ava';
-import { JOURNAL_BYTES } from '../../../src/consensus/store/journal.ts';
+import { JOURNAL_BYTES } from '../../../src/consensus/store/journal/journal.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { kill, lines, start } from './programs/child.ts';

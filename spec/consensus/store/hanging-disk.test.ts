@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { StoreInUseError } from '../../../src/consensus/store/errors.ts';
-import { GROWTH } from '../../../src/consensus/store/journal.ts';
+import { GROWTH } from '../../../src/consensus/store/journal/journal.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { Watchdog } from '../../../src/consensus/store/watchdog.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';

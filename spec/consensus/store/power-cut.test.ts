@@ -38,8 +38,8 @@ import { temporaryDirectory } from './temporary.ts';
 
 recordEverything();
 const { openLmdbStore } = await import('../../../src/consensus/store/lmdb-store.ts');
-const { DueIndex } = await import('../../../src/consensus/store/due-index.ts');
-const { GROWTH } = await import('../../../src/consensus/store/journal.ts');
+const { DueIndex } = await import('../../../src/consensus/store/tables/due-index.ts');
+const { GROWTH } = await import('../../../src/consensus/store/journal/journal.ts');
 
 const SEEDS = seeds(2, 8);
 const RUNS = 40;

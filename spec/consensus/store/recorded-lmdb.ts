@@ -1,7 +1,7 @@
 /** Wraps LMDB and the writer thread, and records every transaction. */
 import { readFileSync } from 'node:fs';
 import { type Key, open as openLmdb, type RootDatabase, type RootDatabaseOptionsWithPath } from 'lmdb';
-import { Writer } from '../../../src/consensus/store/writer.ts';
+import { Writer } from '../../../src/consensus/store/lmdb/writer.ts';
 import { record } from './simulated-disk.ts';
 
 export function open(file: string, options: RootDatabaseOptionsWithPath): RootDatabase<Buffer, Key> {

@@ -131,7 +131,7 @@ export function recordEverything(): void {
   syncBuiltinESMExports();
   registerHooks({
     resolve: (specifier, context, next) =>
-      specifier === 'lmdb' && context.parentURL?.endsWith('/src/consensus/store/database.ts') === true
+      specifier === 'lmdb' && context.parentURL?.endsWith('/src/consensus/store/lmdb/database.ts') === true
         ? next(new URL('./recorded-lmdb.ts', import.meta.url).href, context)
         : next(specifier, context),
   });

@@ -11,7 +11,7 @@ import type { StreamedResponse } from '../../base/net/http-client.ts';
 import { makePrivate, PRIVATE_MODE } from '../../base/runtime/private-file.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
 import { foundersOf } from '../../consensus/cluster/membership.ts';
-import { syncDirectory } from '../../consensus/store/directory.ts';
+import { syncDirectory } from '../../consensus/store/directory/directory.ts';
 import { COUNTER_MACHINE } from '../../counter/machine.ts';
 import { backupOf } from '../../service/backup/export.ts';
 import { BackupParser, writeBackup } from '../../service/backup/file.ts';
@@ -204,7 +204,7 @@ function fromNode(options: ExportFlags): Promise<Exported> {
 }
 
 async function fromDirectory(directory: string, output: string | undefined): Promise<Exported> {
-  const { withStoredSnapshot } = await import('../../consensus/store/offline.ts');
+  const { withStoredSnapshot } = await import('../../consensus/store/repair/offline.ts');
   let damaged = 0;
   const report = ({ message }: Error) => {
     damaged += 1;

@@ -198,7 +198,7 @@ async function shedTypeStripper(): Promise<void> {
   if (!import.meta.url.endsWith('.ts') || getCompileCacheDir() === undefined) return;
   if (process.connected || /--inspect|--import|--require|(?:^|[ ,])-r[ ,]|\/fd\//.test(settings)) return;
   // Threads have their own cache, because they start with `v8Flags`. The writer fills it before it replies.
-  const writer = new Worker(`${import.meta.dirname}/../../consensus/store/writer.worker.ts`, {
+  const writer = new Worker(`${import.meta.dirname}/../../consensus/store/lmdb/writer.worker.ts`, {
     execArgv: [],
   });
   writer.postMessage('close');

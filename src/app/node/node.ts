@@ -21,13 +21,13 @@ import {
   damagedDirectoryOf,
   freeBytes,
   usedBytes,
-} from '../../consensus/store/directory.ts';
+} from '../../consensus/store/directory/directory.ts';
 import { StoreInUseError } from '../../consensus/store/errors.ts';
-import { JOURNAL_BYTES } from '../../consensus/store/journal.ts';
+import { JOURNAL_BYTES } from '../../consensus/store/journal/journal.ts';
 import { openLmdbStore, type ScrubbedStore } from '../../consensus/store/lmdb-store.ts';
-import { openOrRepair } from '../../consensus/store/repair.ts';
-import { SCRUB_INTERVAL_MS } from '../../consensus/store/scrubber.ts';
+import { openOrRepair } from '../../consensus/store/repair/repair.ts';
 import type { NodeStore } from '../../consensus/store/store.ts';
+import { SCRUB_INTERVAL_MS } from '../../consensus/store/verification/scrubber.ts';
 import { Links } from '../../consensus/transport/links.ts';
 import type { Gauges, MeshOptions } from '../../consensus/transport/mesh.ts';
 import { createPeerClient } from '../../consensus/transport/peer-client.ts';

@@ -4,8 +4,8 @@ import { majority } from '../paxos/environment.ts';
 import type { ClosedTimes } from '../register/closed-time.ts';
 import type { MachineEvent, StoredEntries } from '../register/machine.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
-import { NameMap } from '../store/name-map.ts';
 import { type EntryPage, type EntryWrite, entryKey, type Store } from '../store/store.ts';
+import { NameMap } from '../store/tables/name-map.ts';
 import type { SharedRegisters } from './shared.ts';
 
 interface EntryRowsOptions {

@@ -4,7 +4,6 @@ import type { Membership } from '../cluster/membership.ts';
 import { higherVote, type VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
 import type { CounterEffect } from '../register/counter.ts';
-import { NameMap } from '../store/name-map.ts';
 import type {
   Chosen,
   CounterRegister,
@@ -14,6 +13,7 @@ import type {
   Store,
   StoreWrite,
 } from '../store/store.ts';
+import { NameMap } from '../store/tables/name-map.ts';
 import type { EntryRows } from './entry-rows.ts';
 import type { LoadedCounter, LoadedCounters } from './loaded-counters.ts';
 

@@ -1,8 +1,8 @@
 import { assert, present } from '../../base/assert.ts';
 import { Counter, type CounterContext } from '../register/counter.ts';
 import { compareNames } from '../register/name-order.ts';
-import { type Named, NameTable } from '../store/name-table.ts';
 import { type Chosen, type CounterRegister, EMPTY, type NamedRegister, type Store } from '../store/store.ts';
+import { type Named, NameTable } from '../store/tables/name-table.ts';
 
 /** A counter that is in memory, and its bookkeeping. Each group of fields is maintained by the class named above it. */
 export interface LoadedCounter extends Named<LoadedCounter> {

@@ -5,8 +5,8 @@ import type { NodeId, Vote } from '../paxos/ballot.ts';
 import { rowsAbove } from '../register/recent-entries.ts';
 import type { State } from '../register/state.ts';
 import { entriesOf, hasEntries } from '../register/vote.ts';
-import { NameMap } from '../store/name-map.ts';
 import { entryKey, type Store, type StoreKeys } from '../store/store.ts';
+import { NameMap } from '../store/tables/name-map.ts';
 import type { Engine } from './engine.ts';
 
 /** Keys in one prefetch. It reads them one by one, and the first input waits for the last. */

@@ -5,16 +5,13 @@ import type { Membership } from '../cluster/membership.ts';
 import type { VoteId } from '../paxos/ballot.ts';
 import type { StateMachine } from '../register/machine.ts';
 import type { EntryRow } from '../register/recent-entries.ts';
-import type { Contents, StoreTransaction } from './contents.ts';
-import { type OpenedStore, openDataDirectory } from './data-directory.ts';
-import { assertFreeSpace, prepareDirectory } from './directory.ts';
-import { DiskScrubber } from './disk-scrubber.ts';
+import { type OpenedStore, openDataDirectory } from './directory/data-directory.ts';
+import { assertFreeSpace, prepareDirectory } from './directory/directory.ts';
+import { type Identification, Manifest } from './directory/manifest.ts';
 import { FullDiskError, isOutOfSpace, StoreError, StoreInUseError } from './errors.ts';
-import { JOURNAL_BYTES, type Journal } from './journal.ts';
-import { type Identification, Manifest } from './manifest.ts';
-import { Scrubber } from './scrubber.ts';
-import { takeSnapshot } from './snapshot.ts';
-import { type SpaceListener, SpaceMonitor } from './space-monitor.ts';
+import { JOURNAL_BYTES, type Journal } from './journal/journal.ts';
+import type { Timed } from './lmdb/writer.ts';
+import { type SpaceListener, SpaceMonitor } from './space/space-monitor.ts';
 import type {
   Durability,
   EntryPage,
@@ -29,8 +26,11 @@ import type {
   StoreRejection,
   StoreWrite,
 } from './store.ts';
+import type { Contents, StoreTransaction } from './tables/contents.ts';
+import { takeSnapshot } from './tables/snapshot.ts';
+import { DiskScrubber } from './verification/disk-scrubber.ts';
+import { Scrubber } from './verification/scrubber.ts';
 import { Watchdog } from './watchdog.ts';
-import type { Timed } from './writer.ts';
 
 export const DATA_FILE = 'quorate.mdb';
 

@@ -1,6 +1,6 @@
 import { MEMORY } from '../../base/runtime/memory.ts';
-import { EncodedKey, Memtable } from '../../consensus/store/memtable.ts';
 import type { StoreWrite } from '../../consensus/store/store.ts';
+import { EncodedKey, Memtable } from '../../consensus/store/tables/memtable.ts';
 import { HISTORY_ID } from '../../counter/state/history-entry.ts';
 import type { RowNames, RowSink } from '../api/execute.ts';
 import { mergedKeys, RunFile } from './sorted-runs.ts';

@@ -2,7 +2,7 @@
 
 import { explain } from '../../../../src/base/observe/explain.ts';
 import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
-import { checkStore } from '../../../../src/consensus/store/offline.ts';
+import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 
 async function report(directory: string): Promise<object> {

@@ -1,4 +1,4 @@
-/** Finds the pages of an LMDB file, and damages them. For the offsets, see src/consensus/store/data-file.ts. */
+/** Finds the pages of an LMDB file, and damages them. For the offsets, see src/consensus/store/verification/data-file.ts. */
 import { closeSync, openSync, writeSync } from 'node:fs';
 import type { SeededRandom } from '../../../history/random.ts';
 

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { EMPTY_REGISTER } from '../../../../src/consensus/paxos/message.ts';
 import { StoreError } from '../../../../src/consensus/store/errors.ts';
 import { DATA_FILE, openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
-import { checkStore, withStoredSnapshot } from '../../../../src/consensus/store/offline.ts';
+import { checkStore, withStoredSnapshot } from '../../../../src/consensus/store/repair/offline.ts';
 import {
   entryKey,
   type NodeStore,
