@@ -50,7 +50,7 @@ test("a probe's size depends on what has changed, not on the cluster's size or u
 
 test('a malformed probe, segment or query throws nothing but a MalformedError', (t) => {
   const bytes = fc.array(fc.constantFrom(0, 1, 2, 3, 127, 255), { maxLength: 16 });
-  const frames = fc.array(fc.tuple(fc.constantFrom(52, 53, 55), bytes));
+  const frames = fc.array(fc.tuple(fc.constantFrom(51, 52, 53), bytes));
   fc.assert(
     fc.property(frames, (payloads) => {
       const codec = new ProbeCodec();

@@ -76,7 +76,8 @@ test('a missing dictionary is damage, because indexes would resolve to the wrong
   for (const name of ['a', 'b', 'c']) await persist(store, writeOf(counterWrite(name, chosen(1))));
   await store.close();
   const root = open({ path: `${directory}/quorate.mdb`, encoding: 'binary' });
-  t.true(await root.openDB('meta', { encoding: 'binary' }).remove('dictionary'));
+  for (const table of ['meta', 'meta.witnesses'])
+    t.true(await root.openDB(table, { encoding: 'binary' }).remove('dictionary'));
   await root.close();
   const error = await t.throwsAsync(
     openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }),
