@@ -101,7 +101,7 @@ export const IMPORT_MUTANTS: readonly TestedMutant[] = [
     file: 'service/backup/live-import.ts',
     from: 'erasedAt > (latest?.before ?? 0)',
     to: 'true',
-    test: [IMPORT_TEST, 'a customer who was not erased'],
+    test: [IMPORT_TEST, 'a bring-back that stops'],
   },
   {
     name: 'the newer usage keeps a second allowance',

@@ -83,6 +83,7 @@ export const models = {
   'entries/five-nodes': large(1_151, 11_696, 15),
   'entries/purges': large(3_630, 23_607, 18),
   'entries/expiry': large(6_160, 36_123, 16),
+  'entries/sweep': small(356),
   'holds/resize': small(187, 828, 8),
   'scripts/contention': small(716, 1_177, 16),
   'scripts/timeouts': large(6_212, 8_981, 23),

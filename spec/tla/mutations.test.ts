@@ -14,7 +14,14 @@ test('every mutation still applies to its module', (t) => {
 });
 
 /** tla-checker catches each mutation of these models in about a second. */
-const IN_CI = ['holds/resize', 'recovery/race', 'policies/plans', 'policies/periods', 'policies/moves'];
+const IN_CI = [
+  'entries/sweep',
+  'holds/resize',
+  'recovery/race',
+  'policies/plans',
+  'policies/periods',
+  'policies/moves',
+];
 const CHEAP = [...IN_CI, 'recovery/expiry', 'recovery/overlap', 'time/steps'];
 
 for (const mutation of mutations.filter(({ model }) => CHEAP.includes(model))) {

@@ -2,6 +2,7 @@
 import test from 'ava';
 import { seeds } from '../../extent.ts';
 import { SeededRandom } from '../../history/random.ts';
+import { ask } from '../../protocols/http/harness.ts';
 import type { Call } from '../node/test-service.ts';
 import { type CustomerSite, customerSite, DAY, printed } from './customer-site.ts';
 
@@ -113,7 +114,10 @@ test.serial('a key is safe to retry after an import, even if the clocks are then
   site.pass(30_000);
   await site.import(backup, { overwrite: true });
   site.pass(-20_000);
-  for (const _ of [1, 2]) t.like(await site.send('POST n', '1', 'b'), { value: '2' });
+  for (const _ of [1, 2]) {
+    t.like(await site.send('POST n', '1', 'b'), { value: '2' });
+    site.idle();
+  }
 });
 
 test.serial('a customer who has kept calling comes back with the newer usage, once', async (t) => {
@@ -219,6 +223,24 @@ test.serial(
     t.is(await site.import(backup), 0);
     t.is(calls, 2);
     t.like(await viewOf(site, 'api:acme'), { value: '52', lines: ['pro 52/0/0'] });
+  },
+);
+
+test.serial(
+  'a bring-back that stops after the counter merges nothing when it is repeated days later',
+  async (t) => {
+    const site = await customerSite(t);
+    await site.send('POST api:acme', '5');
+    const body = JSON.stringify({
+      counters: await site.records(),
+      times: { takenAt: site.clock.now, lastEntryAt: 0 },
+    });
+    await site.send('DELETE api:acme?erase');
+    for (const outcome of ['created', 'skipped']) {
+      t.like(JSON.parse((await ask(site.port, 'POST', '/import', { body })).text), { outcome });
+      site.pass(2 * DAY);
+    }
+    t.like(await viewOf(site, 'api:acme'), { value: '5' });
   },
 );
 

@@ -75,7 +75,7 @@ test.serial('a sweep spares what the customer has done since the erase', async (
   // It makes the erase look as it does in a store of 2.1.
   await site.import(await fileWith(t, await backupOf([{ ...erase, expiresAt: NO_EXPIRY } as never])));
   wait(site, 1_000);
-  t.is((await site.send(`GET ${ANN}/usage`)).periods.length, periods.length);
+  t.like(await site.send(`GET ${ANN}/usage`), { periods: { length: periods.length } });
   wait(site, ACTIVITY_RETENTION_MS);
   t.false(leftOf(site, NODES[0]).includes(ERASED_ID));
   t.like(await site.send(`PUT ${ANN}/credits/spent`, '1'), { left: '0' });

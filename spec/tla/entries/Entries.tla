@@ -12,6 +12,7 @@ CONSTANTS
   Clocks,      \* what a proposer's clock may show, in any order
   Outcomes,    \* "chosen", or "open" for a vote that is never chosen but becomes the base of the next one
   \* The keys that each vote may write. 0 stands for a retry or an operation without a key, which write nothing.
+  \* Shortens + k stands for a sweep, which lowers the expiry of the key k.
   First, Second, Third,
   \* The nodes that may take each kind of step:
   Proposers,   \* propose, and advance over their own slots
@@ -45,6 +46,8 @@ Writes == <<First, Second, Third>>
 MaxVotes == Len(Writes)
 
 Retention == 1
+
+Shortens == 100
 
 \* `content` is the id of the vote that wrote the entry. Unlike the stamp, it survives restamping.
 None == [stamp |-> 0, content |-> 0, expiry |-> 0]
@@ -166,9 +169,16 @@ Written(s, base, k, clock) ==
       expiry == Max({LookUp(s, base, k).expiry, Time(s, clock) + Retention})
   IN [base EXCEPT !.recent[k] = [stamp |-> id, content |-> id, expiry |-> expiry]]
 
-ProposeOn(n, base, k, clock, outcome) ==
+\* A sweep gives an entry the earliest expiry, unless it may have been purged (state-machine.md, "Sweeping").
+Swept(s, base, k) ==
+  LET entry == LookUp(s, base, k)
+  IN IF entry.expiry <= Max({Retention, s.acks.horizon}) THEN base
+     ELSE [base EXCEPT !.recent[k] = [stamp |-> Id(Len(votes) + 1), content |-> entry.content, expiry |-> Retention]]
+
+ProposeOn(n, base, write, clock, outcome) ==
   LET s == AsProposer(n)
-      state == IF k = 0 THEN base ELSE Written(s, base, k, clock)
+      k == IF write > Shortens THEN write - Shortens ELSE write
+      state == IF k = 0 THEN base ELSE IF write > Shortens THEN Swept(s, base, k) ELSE Written(s, base, k, clock)
   IN /\ IF k = 0 THEN TRUE ELSE MayLookUp(s, base, k)
      /\ votes' = Append(votes, [state |-> state, outcome |-> outcome, proposer |-> n, acks |-> s.acks])
      /\ Write(n, s)
@@ -265,8 +275,14 @@ PurgeRecord(n) ==
      /\ UNCHANGED <<votes, slots, catchUp>>
 
 \* Rule 7. A row may be purged at any age: safety comes from the horizon, not from clocks.
+\* If a sweep can lower its expiry, the horizon doesn't cover the earlier row, so every node must have replaced that.
+MayBeSwept(k) == \E i \in 1..MaxVotes : Shortens + k \in Writes[i]
+
+IsOnAll(id) == \A m \in Nodes : disk[m].commitPoint >= id
+
 PurgeRow(n, k) ==
   /\ store[n].rows[k] # None
+  /\ MayBeSwept(k) => IsOnAll(store[n].rows[k].stamp)
   /\ Write(n, [store[n] EXCEPT !.rows[k] = None, !.acks.horizon = Max({@, store[n].rows[k].expiry})])
   /\ UNCHANGED <<votes, slots, catchUp>>
 

@@ -171,6 +171,12 @@ export const entryMutations: readonly Mutation[] = [
     caughtBy: 'RowsAreComplete',
   },
   {
+    name: '7: a swept row is purged before every node has it',
+    replace: [['MayBeSwept(k) => IsOnAll(store[n].rows[k].stamp)', 'TRUE']],
+    model: 'entries/sweep',
+    caughtBy: 'RowsAreComplete',
+  },
+  {
     name: '8: an operation is applied however old it is',
     replace: [['sentAt + Retention <= clock', 'FALSE']],
     model: 'entries/steady',

@@ -91,8 +91,10 @@ export class EntryRows implements StoredEntries {
 
   /** Whether every node that can pass rows on has those that are stamped up to `stamp` on disk. */
   isStoredByAll(stamp: VoteId): boolean {
-    const { self, nodes, leavers } = this.#options.environment;
-    const has = (node: NodeId) => node === self || compareVotes(stamp, this.#reported.get(node) ?? null) <= 0;
+    const { environment, shared } = this.#options;
+    const { self, nodes, leavers } = environment;
+    const pointOf = (node: NodeId) => (node === self ? shared.durable.commitPoint : this.#reported.get(node));
+    const has = (node: NodeId) => compareVotes(stamp, pointOf(node) ?? null) <= 0;
     return nodes.every(has) && leavers.every(has);
   }
 
