@@ -129,6 +129,8 @@ def main():
     getcontext().prec = 100
     # A report of many customers can take a while to start.
     quorate = Quorate(timeout=args.timeout, attempt_timeout=120)
+    # Invoices are as private as the usage that they come from. SQLite gives its journal the mode of the database.
+    os.umask(0o077)
     try:
         database = sqlite3.connect(args.database, timeout=600, isolation_level=None)
         create_tables(database)
