@@ -1,4 +1,5 @@
 /** A report has all the rows that it asks for, or says why not. */
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../clients/js/src/quorate.ts';
@@ -98,6 +99,7 @@ test('a report that reaches back before what is kept is rejected, in every inter
   if (!hasPython) return;
   const job = { database: join(await temporaryDirectory(t), 'invoices.db'), url, plans: ['default'] };
   t.like(await runJob({ ...job, until: on('01-17') }), { code: 0 });
+  t.is(statSync(job.database).mode & 0o777, 0o600, 'the invoices are private');
   clock.now = on('06-01');
   const late = await runJob({ ...job, until: on('05-01') });
   t.regex(`${late.code} ${late.errors}`, /^1 nothing was billed: .*earliest complete/);

@@ -1,7 +1,13 @@
 import test from 'ava';
 import { chooseCluster } from '../../../src/app/cli/archives.ts';
+import { type OpenBackup, sameSelection } from '../../../src/app/cli/open-backup.ts';
+import { openCopies } from '../../../src/app/cli/open-copies.ts';
+import { DirectoryArchive } from '../../../src/service/backup/archive/directory.ts';
+import { writeBackup } from '../../../src/service/backup/file.ts';
+import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { exported } from '../../protocols/http/harness.ts';
 import { ChainWriter, MemoryArchive, storeId } from '../../service/backup/archives.ts';
+import { fileWith } from './backups.ts';
 
 const [A, B] = [storeId('a'), storeId('b')];
 const HOUR = 3_600_000;
@@ -31,4 +37,26 @@ test("a time in the future is refused, unless a backup shows that this machine's
     message: /is in the future.*offset/,
   });
   t.true((await chooseCluster(await archiveOf({ [A]: now + HOUR }), undefined, now + HOUR)).hasId(A));
+});
+
+test('the advice after an interruption names the cluster and the moment, which a later backup would change', (t) => {
+  const backup = { cluster: '79c0da05', moment: '2027-02-01T09:30:00.000Z' } as OpenBackup;
+  t.is(sameSelection(backup), ', with --cluster 79c0da05 --at 2027-02-01T09:30:00.000Z');
+});
+
+test('--at works with a file next to the location, so that the advice for a location can be followed', async (t) => {
+  const [location, files] = [await temporaryDirectory(t), new AsyncDisposableStack()];
+  t.teardown(() => files.disposeAsync());
+  const archive = files.adopt(new DirectoryArchive(location), (one) => one.close());
+  await archive.prepare();
+  const writer = new ChainWriter(archive, A);
+  for (const time of [HOUR, 2 * HOUR]) await writer.add(time, exported([], { cluster: [A] }));
+  const provenance = { consistency: 'linearizable', source: 'test' } as const;
+  const text = await Array.fromAsync(writeBackup(provenance, exported([], { cluster: [A] }), async () => {}));
+  const [file, at] = [await fileWith(t, text.join('')), new Date(HOUR).toISOString()];
+  t.like(await openCopies([file, location], files, { at }, () => {}), { moment: at });
+  await t.throwsAsync(
+    openCopies([file, file], files, { at }, () => {}),
+    { message: /Omit --at/ },
+  );
 });

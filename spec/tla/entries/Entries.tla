@@ -278,7 +278,7 @@ PurgeRecord(n) ==
 \* If a sweep can lower its expiry, the horizon doesn't cover the earlier row, so every node must have replaced that.
 MayBeSwept(k) == \E i \in 1..MaxVotes : Shortens + k \in Writes[i]
 
-IsOnAll(id) == \A m \in Nodes : disk[m].commitPoint >= id
+IsOnAll(stamp) == \A m \in Nodes : stamp <= disk[m].commitPoint
 
 PurgeRow(n, k) ==
   /\ store[n].rows[k] # None

@@ -32,7 +32,7 @@ async function findClusters(archive: Archive, id: string | undefined): Promise<C
   if (found.length > 0) return found;
   throw new Error(
     all.length === 0
-      ? 'it has no backups. Pass the location exactly as the nodes have it in --backup'
+      ? 'it has no backups. Pass the location exactly as the nodes have it in --backup. If this is a data directory, make a file of it first with: quorate export --data DIRECTORY --output FILE'
       : `it has no backups of the cluster ${quote(id ?? '')}, only of ${all.map((one) => one.id).join(', ')}`,
   );
 }

@@ -109,6 +109,7 @@ const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
 /** Replaces the file atomically and durably, so that a failed export leaves the previous backup in place. */
 async function replaceFile(output: string, content: File): Promise<void> {
   const previous = await stat(output).catch(() => null);
+  if (previous?.isDirectory()) throw new Error(`${output} is a directory. Give --output the name of a file`);
   // A rename would replace the device or pipe itself.
   if (previous?.isFile() === false) return pipeline(content, createWriteStream(output));
   const path = previous === null ? output : await realpath(output);
@@ -121,7 +122,9 @@ async function replaceFile(output: string, content: File): Promise<void> {
   };
   for (const signal of SIGNALS) process.once(signal, interrupted);
   try {
-    const file = await openFile(part, 'wx', PRIVATE_MODE);
+    const file = await openFile(part, 'wx', PRIVATE_MODE).catch((cause: unknown) => {
+      throw new Error(`--output needs a directory that exists, and in which you can create files`, { cause });
+    });
     await pipeline(content, file.createWriteStream({ flush: true }));
     await rename(part, path);
     await syncDirectory(dirname(path));

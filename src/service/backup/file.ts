@@ -310,7 +310,9 @@ export class BackupParser {
     }
     Object.assign(this.summary, trailer);
     if (trailer.sha256 !== this.#hash.copy().digest('hex'))
-      throw this.#corrupt('the checksum does not match');
+      throw this.#corrupt(
+        'the checksum does not match, so a line was edited or damaged. Use the file as it was exported',
+      );
     this.#isComplete = true;
   }
 
