@@ -1,5 +1,5 @@
 /** Runs the programs in examples/ with the commands in their README, against three nodes behind proxies that fail every write. */
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { cp, rm } from 'node:fs/promises';
@@ -16,17 +16,17 @@ import { eventually, freePorts, type NodeProcess, ProcessCluster } from './clust
 import { temporaryDirectory } from './consensus/store/temporary.ts';
 import { slow } from './extent.ts';
 import { sessionOf } from './markdown.ts';
+import { needing, programs } from './needs.ts';
 
 const root = join(import.meta.dirname, '..');
 const sections = readFileSync(join(root, 'examples/README.md'), 'utf8').split(/^## /m);
 const section = (title: string) => sections.find((one) => one.startsWith(title)) ?? '';
 
-const needs = (isPresent: boolean) => (isPresent ? test.serial : test.serial.skip);
-const pythonTest = needs(PYTHON !== null);
-const goTest = needs(hasGo);
-const curlTest = needs(spawnSync('curl', ['--version']).status === 0);
+const pythonTest = needing({ 'Python with httpx': PYTHON !== null }, test.serial);
+const goTest = needing({ Go: hasGo }, test.serial);
+const curlTest = needing(programs('curl'), test.serial);
 const fastApiPython = pythonWith('fastapi', 'httpx', 'uvicorn');
-const fastApiTest = fastApiPython === null ? test.serial.skip : curlTest;
+const fastApiTest = needing({ 'FastAPI and uvicorn': fastApiPython !== null }, curlTest);
 
 const [closedPort] = await freePorts(1);
 const DEAD_NODE = `http://127.0.0.1:${closedPort}`;

@@ -2,7 +2,7 @@
  * Runs the examples in the docs as a reader would: in a fresh shell that has nothing but PATH, against real nodes. Only the
  * port numbers are replaced.
  */
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
@@ -15,6 +15,7 @@ import { PYTHON, PYTHON_SETUP } from './client/toolchains.ts';
 import { eventually, freePorts, ProcessCluster } from './cluster/processes.ts';
 import { temporaryDirectory } from './consensus/store/temporary.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
+import { needing, programs } from './needs.ts';
 
 const root = join(import.meta.dirname, '..');
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
@@ -24,7 +25,7 @@ test.after.always(() => cluster.dispose());
 const portOf = ({ nodes }: ProcessCluster) => Number(new URL(nodes[0]?.url ?? '').port);
 const clusterPort = portOf(cluster);
 
-const shellTest = spawnSync('curl', ['--version']).error === undefined ? test.serial : test.serial.skip;
+const shellTest = needing(programs('curl'), test.serial);
 
 const PORTS = ['7777', '7778', '7779', '6379', '8080', '8081', '8082'];
 
@@ -135,8 +136,7 @@ shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
   await checkSession(t, withPorts(tutorial, await freePorts(3)), clone);
 });
 
-const hasStack = PYTHON !== null && spawnSync('sh', ['-c', 'command -v nginx']).status === 0;
-const stackTest = hasStack ? shellTest : test.serial.skip;
+const stackTest = needing({ 'Python with httpx': PYTHON !== null, ...programs('nginx') }, shellTest);
 
 stackTest(
   'the walk-through from sign-up to invoice prints what the docs say (needs curl, nginx and httpx)',

@@ -15,12 +15,13 @@ import { BUILD } from '../src/base/observe/build.ts';
 import { connectRaw } from './base/net/raw-client.ts';
 import { bundle, hasArtifact } from './built.ts';
 import { freePorts, grpcFlags, NodeProcess } from './cluster/processes.ts';
+import { needing } from './needs.ts';
 import { OLD_NODE, testOldNodeError, withOldNode } from './old-node.ts';
 import { GrpcClient, hit } from './protocols/grpc/client.ts';
 import { command } from './protocols/resp/harness.ts';
 
 const execute = promisify(execFile);
-const onLinux = process.platform === 'linux' && process.arch === 'x64' ? test : test.skip;
+const onLinux = needing({ 'Linux x64': hasArtifact }, test);
 
 const root = join(import.meta.dirname, '..');
 const directory = await mkdtemp(join(tmpdir(), 'quorate-package-'));
@@ -168,8 +169,8 @@ withOldNode(
   },
 );
 
-(hasArtifact ? withOldNode : test.skip)(
-  `CommonJS starts a node on the package's own Node.js (needs an old ${OLD_NODE})`,
+needing({ 'Linux x64': hasArtifact }, withOldNode)(
+  "CommonJS starts a node on the package's own Node.js",
   async (t) => {
     const script = `require('./scenario.cjs')(require('quorate/server'), require('quorate')).then(console.log)`;
     t.is((await execute(OLD_NODE, ['--eval', script], { cwd: application, env: {} })).stdout, 'ok\n');

@@ -6,6 +6,7 @@ import { postgresql } from '../../bench/peers/postgresql.ts';
 import { durableRedis, durableValkey } from '../../bench/peers/redis.ts';
 import { NOT_INSTALLED, versionOf } from '../../bench/peers/servers.ts';
 import { slowTest } from '../extent.ts';
+import { needing } from '../needs.ts';
 
 const CLIENTS = 3;
 const INCREMENTS = 20;
@@ -18,18 +19,13 @@ async function workingIn(directory: string): Promise<string[]> {
   return processes.filter((_, index) => cwds[index]?.startsWith(directory));
 }
 
-const peers = [durableRedis, durableValkey, postgresql];
-const versions = await Promise.all(peers.map((peer) => peer.version()));
+const PEERS = { 'Redis 7.2': durableRedis, Valkey: durableValkey, PostgreSQL: postgresql };
 
-for (const [index, peer] of peers.entries()) {
+for (const [program, peer] of Object.entries(PEERS)) {
   const title = `${peer.name} applies what it acknowledges, and leaves no process behind`;
-  const found = versions[index];
-  if (found !== undefined && 'reason' in found) {
-    test.skip(`${title} (${found.reason})`, (t) => t.pass());
-    continue;
-  }
   // Run serially, because each peer starts three servers.
-  slowTest(title, async (t) => {
+  const peerTest = needing({ [program]: 'version' in (await peer.version()) }, slowTest);
+  peerTest(title, async (t) => {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-peer-'));
     t.teardown(() => rm(directory, { recursive: true }));
     const running = await peer.start(directory);

@@ -4,10 +4,11 @@ import { parse, RedisBenchmark } from '../../bench/load/redis-benchmark.ts';
 import { WrongSum } from '../../bench/load/sums.ts';
 import { openCounting } from '../../bench/peers/resp.ts';
 import { findProgram } from '../../bench/peers/servers.ts';
+import { needing } from '../needs.ts';
 import { serveResp } from '../protocols/resp/harness.ts';
 
 const program = await findProgram('redis-benchmark');
-const installed = program === null ? test.skip : test;
+const installed = needing({ 'redis-benchmark': program !== null }, test);
 
 const OUTPUT = `
 Latency by percentile distribution:

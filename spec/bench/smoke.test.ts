@@ -10,6 +10,7 @@ import { parseResults } from '../../bench/report/line.ts';
 import { requireDefaultScheduling } from '../../bench/report/machine.ts';
 import { requireDisk } from '../../bench/resources.ts';
 import { slowTest } from '../extent.ts';
+import { needing } from '../needs.ts';
 
 /** The benchmarks do not run under a non-default scheduling policy or on an in-memory file system. */
 function canMeasure(): boolean {
@@ -22,7 +23,7 @@ function canMeasure(): boolean {
   }
 }
 
-const measuring = canMeasure() ? slowTest : test.serial.skip;
+const measuring = needing({ 'a machine that can run benchmarks': canMeasure() }, slowTest);
 const MAIN = fileURLToPath(new URL('../../bench/main.ts', import.meta.url));
 
 function start(t: ExecutionContext, args: readonly string[], environment: NodeJS.ProcessEnv = {}) {

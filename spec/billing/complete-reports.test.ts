@@ -8,8 +8,9 @@ import { isEntry } from '../../src/service/backup/records.ts';
 import { recordsIn } from '../app/cli/backups.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
+import { needing } from '../needs.ts';
 import { ask, serve } from '../protocols/http/harness.ts';
-import { hasPython, runJob } from './job.ts';
+import { JOB, runJob } from './job.ts';
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
 const on = (day: string) => Date.parse(`2030-${day}`);
@@ -85,7 +86,7 @@ test('the last 64 totals of each shorter limit are kept, and older ones hold up 
 });
 
 test('a report that reaches back before what is kept is rejected, in every interface', async (t) => {
-  const { port, clock, use, report } = await start(t, 'history: 1, limit: 0/day, overage: unlimited');
+  const { port, use, report } = await start(t, 'history: 1, limit: 0/day, overage: unlimited');
   await use(...SIX_DAYS);
   const since = '2030-01-12T01:00:00Z';
   for (const query of [JANUARY, 'at=2030-01-05']) t.is(await report('03-15', query), since);
@@ -96,14 +97,23 @@ test('a report that reaches back before what is kept is rejected, in every inter
   t.regex(errors, message);
   const rows = new Quorate({ nodes: [url], timeout: 60_000 }).usageReport({ ended });
   await t.throwsAsync(rows.next(), { code: 'history-dropped', message });
-  if (!hasPython) return;
-  const job = { database: join(await temporaryDirectory(t), 'invoices.db'), url, plans: ['default'] };
-  t.like(await runJob({ ...job, until: on('01-17') }), { code: 0 });
-  t.is(statSync(job.database).mode & 0o777, 0o600, 'the invoices are private');
-  clock.now = on('06-01');
-  const late = await runJob({ ...job, until: on('05-01') });
-  t.regex(`${late.code} ${late.errors}`, /^1 nothing was billed: .*earliest complete/);
 });
+
+needing(JOB, test)(
+  'the billing job bills nothing if its report reaches back before what is kept',
+  async (t) => {
+    const { port, clock, use, report } = await start(t, 'history: 1, limit: 0/day, overage: unlimited');
+    await use(...SIX_DAYS);
+    t.is(await report('03-15', JANUARY), '2030-01-12T01:00:00Z');
+    const url = `http://127.0.0.1:${port}`;
+    const job = { database: join(await temporaryDirectory(t), 'invoices.db'), url, plans: ['default'] };
+    t.like(await runJob({ ...job, until: on('01-17') }), { code: 0 });
+    t.is(statSync(job.database).mode & 0o777, 0o600, 'the invoices are private');
+    clock.now = on('06-01');
+    const late = await runJob({ ...job, until: on('05-01') });
+    t.regex(`${late.code} ${late.errors}`, /^1 nothing was billed: .*earliest complete/);
+  },
+);
 
 test("raising history doesn't hide what the shorter one has dropped", async (t) => {
   const { use, report, publish } = await start(t, 'history: 1, limit: unlimited/month');

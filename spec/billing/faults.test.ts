@@ -11,8 +11,9 @@ import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { slowTest } from '../extent.ts';
 import { missing } from '../harness/network.ts';
 import { SeededRandom } from '../history/random.ts';
+import { needing, unless } from '../needs.ts';
 import { Client, INTERFACES, nameOf } from './client.ts';
-import { hasPython, type Invoice, invoicesIn, runJob } from './job.ts';
+import { type Invoice, invoicesIn, JOB, runJob } from './job.ts';
 import { FAULTS, Site, type SiteNode } from './site.ts';
 import {
   accountErrors,
@@ -221,11 +222,11 @@ function judge(t: ExecutionContext, customers: readonly Customer[], invoices: re
   );
 }
 
-const reason = hasPython ? missing() : 'missing Python with httpx';
-if (reason === null) {
-  test.serial(
-    'plan changes bind, limits hold and bills add up through a kill, a partition and a pause',
-    (t) => run(t, FAULTS.length),
-  );
-  slowTest('plan changes bind, limits hold and bills add up through a year of faults', (t) => run(t, 12));
-} else test.skip(`billing under faults: skipped, ${reason}`, () => {});
+const NEEDS = { ...JOB, ...unless(missing()) };
+needing(NEEDS, test.serial)(
+  'plan changes bind, limits hold and bills add up through a kill, a partition and a pause',
+  (t) => run(t, FAULTS.length),
+);
+needing(NEEDS, slowTest)('plan changes bind, limits hold and bills add up through a year of faults', (t) =>
+  run(t, 12),
+);

@@ -7,10 +7,11 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../../src/counter/policy/file.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
+import { needing } from '../needs.ts';
 import { ask, serve } from '../protocols/http/harness.ts';
-import { hasPython, invoicesIn, runJob } from './job.ts';
+import { invoicesIn, JOB, runJob } from './job.ts';
 
-const jobTest = hasPython ? test.serial : test.serial.skip;
+const jobTest = needing(JOB, test.serial);
 const day = (number: number) => new Date(Date.UTC(2030, 0, number)).toISOString();
 const row = (name: string, end: number, used = '1', final = true) => ({
   name,

@@ -5,9 +5,10 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { text } from 'node:stream/consumers';
 import { PYTHON, PYTHON_ENV } from '../client/toolchains.ts';
+import type { Needs } from '../needs.ts';
 
 export const EXAMPLES = join(import.meta.dirname, '../../examples');
-export const hasPython = PYTHON !== null;
+export const JOB: Needs = { 'Python with httpx': PYTHON !== null };
 
 export type Invoice = Readonly<Record<'name' | 'plan' | 'start' | 'end' | 'used' | 'amount', string>>;
 

@@ -9,8 +9,9 @@ import { Quorate } from '../../clients/js/src/quorate.ts';
 import { usage } from '../../src/app/cli/usage.ts';
 import { parsePolicies } from '../../src/counter/policy/file.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
+import { needing } from '../needs.ts';
 import { ask, serve } from '../protocols/http/harness.ts';
-import { hasPython, invoicesIn, runJob } from './job.ts';
+import { invoicesIn, JOB, runJob } from './job.ts';
 
 const FEBRUARY = Date.UTC(2027, 1, 1);
 const ENDED = '2027-01-01..2027-02-01';
@@ -66,7 +67,7 @@ async function customersSeen(t: ExecutionContext, url: string, isWhole: boolean)
     const { code } = await runJob({ database, url, plans: ['default'], until: FEBRUARY });
     return code === 75 && invoicesIn(database).length === 0 ? null : invoicesIn(database).length;
   };
-  const runs = [cli('csv'), cli('ndjson'), client(), ...(hasPython ? [job()] : [])];
+  const runs = [cli('csv'), cli('ndjson'), client(), job()];
   return Promise.all(runs.map((run) => (isWhole ? run : run.catch(() => null))));
 }
 
@@ -82,14 +83,14 @@ const CASES: Record<string, readonly [Front, number | null]> = {
 };
 
 for (const [title, [front, expected]] of Object.entries(CASES))
-  test(title, async (t) => {
+  needing(JOB, test)(title, async (t) => {
     t.deepEqual(
       new Set(await customersSeen(t, await start(t, front), expected !== null)),
       new Set([expected]),
     );
   });
 
-test('a page of a list that is cut off is rejected', async (t) => {
+needing(JOB, test)('a page of a list that is cut off is rejected', async (t) => {
   const nodes = [await start(t, { damage: (lines) => lines.slice(0, -1) })];
   await t.throwsAsync(Array.fromAsync(new Quorate({ nodes }).list()), { code: 'bad-response' });
 });

@@ -20,14 +20,15 @@ import { componentsIn } from '../../scripts/sbom.ts';
 import { STAMP_DIRECTORY } from '../../src/app/cli/challenge/data-directory.ts';
 import { artifact, bundle, hasArtifact } from '../built.ts';
 import { slow } from '../extent.ts';
+import { needing, unless } from '../needs.ts';
 import { command } from '../protocols/resp/harness.ts';
 import { type Environment, type Network, obstacle, type Program, Site, UID } from './isolation.ts';
 
 const EXECUTABLE = './challenge/bin/challenge-executable';
 
 const archive = hasArtifact ? await artifact() : '';
-const built = hasArtifact ? test.serial : test.serial.skip;
-const missing = hasArtifact ? await obstacle() : 'the tarball is only built on Linux x64';
+const built = needing({ 'Linux x64': hasArtifact }, test.serial);
+const isolatedTest = needing(unless(hasArtifact ? await obstacle() : 'not Linux x64'), test.serial);
 
 built('the tarball has one top-level directory, and is readable by all users', async (t) => {
   const entries = await unpackTar(gunzipSync(await readFile(archive)), { strict: true });
@@ -81,11 +82,7 @@ async function extracted(): Promise<Site> {
 
 /** Declares a test that runs in an empty root directory; see `Site`. */
 function isolated(title: string, body: (t: ExecutionContext, site: Site) => Promise<void>): void {
-  if (missing !== null) {
-    test.serial.skip(`${title} (skipped: ${missing})`, () => {});
-    return;
-  }
-  test.serial(title, async (t) => {
+  isolatedTest(title, async (t) => {
     const site = await Site.create();
     try {
       await site.copy(await extracted());

@@ -2,10 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { needing } from '../needs.ts';
 import { freePorts, NodeProcess } from './processes.ts';
 
 const hasIPv6 = networkInterfaces().lo?.some(({ family }) => family === 'IPv6') === true;
-const onBoth = hasIPv6 ? test.serial : test.serial.skip;
+const onBoth = needing({ 'IPv6 on loopback': hasIPv6 }, test.serial);
 
 /** Starts three nodes that listen on `host` and reach each other at `of(port)`, then writes and reads a counter. */
 async function cluster(t: ExecutionContext, host: string, of: (port: number) => string) {

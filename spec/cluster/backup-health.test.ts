@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { DirectoryArchive } from '../../src/service/backup/archive/directory.ts';
 import { quorate } from '../app/cli/quorate.ts';
+import { mounting } from '../consensus/store/disk.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
+import { needing } from '../needs.ts';
 import { restoredFrom } from '../service/backup/backed-up.ts';
 import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
@@ -65,12 +67,11 @@ for (const stopping of ['at once', 'one after another']) {
   );
 }
 
-test.serial(
+needing(mounting('tmpfs'), test.serial)(
   'a node stores nothing on the empty mount point of its volume, even after a restart',
   async (t) => {
     const [volume, mountPoint] = [await temporaryDirectory(t), await temporaryDirectory(t)];
-    if (spawnSync('mount', ['-t', 'tmpfs', 'none', volume]).status !== 0)
-      return t.pass('mounting requires root');
+    execFileSync('mount', ['-t', 'tmpfs', 'none', volume]);
     t.teardown(() => void spawnSync('umount', ['--lazy', mountPoint, volume]));
     const mount = () => execFileSync('mount', ['--bind', volume, mountPoint]);
     mount();

@@ -11,6 +11,7 @@ import { openArchive } from '../../src/service/backup/archive/open.ts';
 import { fileWith } from '../app/cli/backups.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
+import { needing } from '../needs.ts';
 import { hasSeaweedFs, S3Server, useEnvironment } from '../service/backup/bucket.ts';
 import { chargeBoth, type Keyed, settle } from './keyed-load.ts';
 import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
@@ -21,7 +22,7 @@ const POLICIES =
 toleratePauses();
 
 let server: S3Server | undefined;
-const s3Test = hasSeaweedFs ? test.serial : test.serial.skip;
+const s3Test = needing({ SeaweedFS: hasSeaweedFs }, test.serial);
 
 test.before(async () => {
   if (!hasSeaweedFs) return;

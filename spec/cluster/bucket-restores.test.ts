@@ -6,13 +6,14 @@ import { openArchive } from '../../src/service/backup/archive/open.ts';
 import { prune } from '../../src/service/backup/archive/prune.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { idOf } from '../consensus/store/samples.ts';
+import { needing } from '../needs.ts';
 import { exported } from '../protocols/http/harness.ts';
 import { ChainWriter, storeId } from '../service/backup/archives.ts';
 import { hasSeaweedFs, S3Server } from '../service/backup/bucket.ts';
 import { failure, SLOW_DOWN, StrictBucket } from '../service/backup/strict-bucket.ts';
 import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
-const s3Test = hasSeaweedFs ? test.serial : test.serial.skip;
+const s3Test = needing({ SeaweedFS: hasSeaweedFs }, test.serial);
 const [A, B] = [storeId('a'), storeId('b')];
 
 toleratePauses();

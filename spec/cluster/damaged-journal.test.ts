@@ -5,8 +5,12 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { fileWith, recordsIn } from '../app/cli/backups.ts';
 import { quorate } from '../app/cli/quorate.ts';
+import { mounting } from '../consensus/store/disk.ts';
 import { mountedDisk } from '../consensus/store/loop-disk.ts';
+import { needing } from '../needs.ts';
 import { type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
+
+const ext4Test = needing(mounting('ext4'), test);
 
 toleratePauses();
 
@@ -50,20 +54,22 @@ test('an export saves the latest credits despite an outdated entry, and exits wi
     t.regex(text, /may be missing or stale.*\n {2}"api:acme"\n/);
 });
 
-test('a node exits with 74 if the disk has lost what the page cache still has of its journal', async (t) => {
-  const disk = await mountedDisk(t, 'ext4');
-  if (disk === null) return;
-  const { node, home } = await alone(t);
-  await cp(home, disk.directory, { recursive: true });
-  await rm(home, { recursive: true });
-  await symlink(disk.directory, home);
-  // A start rewrites the journal's last page, so this makes the customer's entries precede that.
-  await node.start();
-  for (let at = 0; at < 40; at += 1) await node.request('POST', `/counter/${'x'.repeat(100)}${at}`, '1');
-  await node.stop('SIGTERM');
-  await disk.rot(join(disk.directory, 'journal-0'), 'api:acme');
-  await node.start().catch(() => {});
-  t.is(await node.exited(), 74);
-  t.regex(node.log, /journal-0: the journal is damaged: entry \d+ on the disk is not what was written/);
-  t.like(await quorate('export', '--data', home), { code: 5 });
-});
+ext4Test(
+  'a node exits with 74 if the disk has lost what the page cache still has of its journal',
+  async (t) => {
+    const disk = await mountedDisk(t, 'ext4');
+    const { node, home } = await alone(t);
+    await cp(home, disk.directory, { recursive: true });
+    await rm(home, { recursive: true });
+    await symlink(disk.directory, home);
+    // A start rewrites the journal's last page, so this makes the customer's entries precede that.
+    await node.start();
+    for (let at = 0; at < 40; at += 1) await node.request('POST', `/counter/${'x'.repeat(100)}${at}`, '1');
+    await node.stop('SIGTERM');
+    await disk.rot(join(disk.directory, 'journal-0'), 'api:acme');
+    await node.start().catch(() => {});
+    t.is(await node.exited(), 74);
+    t.regex(node.log, /journal-0: the journal is damaged: entry \d+ on the disk is not what was written/);
+    t.like(await quorate('export', '--data', home), { code: 5 });
+  },
+);

@@ -2,7 +2,7 @@ import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { quorate } from '../app/cli/quorate.ts';
-import { mountDisk, resizeDisk } from '../consensus/store/disk.ts';
+import { diskTest, mountDisk, resizeDisk } from '../consensus/store/disk.ts';
 import { firstLine, start } from '../consensus/store/programs/child.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { slowTest } from '../extent.ts';
@@ -40,7 +40,7 @@ async function withSmallDisk(t: ExecutionContext) {
   await cluster.lose(victim);
   const disk = cluster.home(victim);
   await mkdir(disk);
-  if (!(await mountDisk(t, disk, 'size=24m'))) return null;
+  await mountDisk(t, disk, 'size=24m');
   t.teardown(async () => void (await victim.stop('SIGKILL')));
   await victim.start();
   await cluster.configure();
@@ -69,92 +69,96 @@ function until(node: NodeProcess, path: string, wanted: RegExp) {
   );
 }
 
-test('all nodes serve while the leader is down to its reserve, until the others are no majority', async (t) => {
-  const small = await withSmallDisk(t);
-  if (small === null) return;
-  const { cluster, victim, other, disk } = small;
-  const third = cluster.nodes.find((node) => node !== victim && node !== other) as NodeProcess;
-  await victim.request('POST', '/counter/before', '1');
-  await eventually('the node leads', async () => {
-    const { status } = await victim.request('PUT', '/leader', JSON.stringify({ node: victim.node }));
-    return status === 200 || null;
-  });
-  await resizeDisk(disk, '12m');
-  await until(victim, '/metrics', /^quorate_disk_full 1$/m);
-  for (const [index, node] of [victim, other, third].entries()) {
-    t.like(await node.request('POST', `/counter/plain${index}`, '1'), { status: 200, body: '1' });
-    const keyed = { method: 'POST', body: '1', headers: { 'Idempotency-Key': `key${index}` } };
-    t.is(await (await fetch(`${node.url}/counter/before`, keyed)).text(), `${index + 2}`);
-  }
-  const readiness = await victim.request('GET', '/readyz');
-  t.is(readiness.status, 503);
-  t.regex(readiness.body, /disk is full/);
-  await until(victim, '/metrics', /^quorate_is_leader 0$/m);
-  await Promise.all([other.ready(), third.ready()]);
-
-  await third.stop('SIGKILL');
-  for (const node of [victim, other]) {
-    const rejected = await createUntil(node, 503);
-    t.like(rejected, { json: { code: 'disk-full' }, outcome: 'not-counted' });
-    t.is((await node.request('GET', `/counter/${rejected.name}/consistent_value`)).body, '0');
-    t.is((await node.request('POST', '/counter/before', '1')).status, 200);
-    // The cluster depends on the full node now, and load balancers must be able to send it deletes.
-    await node.ready();
-  }
-  const { output } = await quorate('status', '--node', other.node);
-  t.regex(output, /^Writes that need space are failing: node \d has a full disk/);
-  await resizeDisk(disk, '24m');
-  for (const node of [victim, other]) await createUntil(node, 200);
-  t.regex(victim.log, /"disk is full".*"disk has space again"/s);
-});
-
-test('a node exits with a clear error when another program fills its disk, and recovers without data loss', async (t) => {
-  const small = await withSmallDisk(t);
-  if (small === null) return;
-  const { cluster, victim, other, disk } = small;
-  try {
-    const counters = Array.from({ length: AT_ONCE }, (_, at) => `c${at}`);
-    for (const counter of ['before', ...counters])
-      t.is((await victim.request('POST', `/counter/${counter}`, '1')).status, 200);
-    await fill(disk);
-
-    const acknowledged: string[] = [];
-    const uncertain: string[] = [];
-    const reasons: string[] = [];
-    const increment = async (counter: string) => {
-      const response = await victim.request('POST', `/counter/${counter}`, LONG_AMOUNT).catch(() => null);
-      const isAcknowledged = response?.status === 200 || response?.status === 202;
-      (isAcknowledged ? acknowledged : uncertain).push(counter);
-      if (!isAcknowledged && response !== null) reasons.push(response.body);
-    };
-    while (uncertain.length === 0) await Promise.all(counters.map(increment));
-    t.is(await victim.exited(), 74);
-    for (const reason of reasons) t.regex(reason, /this node's store has failed/);
-    const { message, reason = '', advice = '' } = lastLine(victim);
-    t.is(message, 'exiting after a failure');
-    t.true(reason.startsWith(`${disk}: the disk is full`), reason);
-    t.regex(advice, /^The data is intact/);
-
-    t.is((await other.request('POST', '/counter/after', '1')).status, 200);
-    const read = async (counter: string) =>
-      (await other.request('GET', `/counter/${counter}/consistent_value`)).body;
-    t.is(await read('before'), '1');
-    t.true(acknowledged.length > 0);
-    for (const counter of counters) {
-      const counted = Number(BigInt(await read(counter)) / BigInt(LONG_AMOUNT));
-      const extra = counted - acknowledged.filter((one) => one === counter).length;
-      t.true(extra === 0 || (extra === 1 && uncertain.includes(counter)), counter);
+diskTest(
+  'all nodes serve while the leader is down to its reserve, until the others are no majority',
+  async (t) => {
+    const small = await withSmallDisk(t);
+    const { cluster, victim, other, disk } = small;
+    const third = cluster.nodes.find((node) => node !== victim && node !== other) as NodeProcess;
+    await victim.request('POST', '/counter/before', '1');
+    await eventually('the node leads', async () => {
+      const { status } = await victim.request('PUT', '/leader', JSON.stringify({ node: victim.node }));
+      return status === 200 || null;
+    });
+    await resizeDisk(disk, '12m');
+    await until(victim, '/metrics', /^quorate_disk_full 1$/m);
+    for (const [index, node] of [victim, other, third].entries()) {
+      t.like(await node.request('POST', `/counter/plain${index}`, '1'), { status: 200, body: '1' });
+      const keyed = { method: 'POST', body: '1', headers: { 'Idempotency-Key': `key${index}` } };
+      t.is(await (await fetch(`${node.url}/counter/before`, keyed)).text(), `${index + 2}`);
     }
+    const readiness = await victim.request('GET', '/readyz');
+    t.is(readiness.status, 503);
+    t.regex(readiness.body, /disk is full/);
+    await until(victim, '/metrics', /^quorate_is_leader 0$/m);
+    await Promise.all([other.ready(), third.ready()]);
 
-    await resizeDisk(disk, '64m');
-    await victim.start();
-    await victim.ready();
-    t.is((await victim.request('GET', '/counter/after/consistent_value')).body, '1');
-  } catch (error) {
-    t.log(cluster.logs);
-    throw error;
-  }
-});
+    await third.stop('SIGKILL');
+    for (const node of [victim, other]) {
+      const rejected = await createUntil(node, 503);
+      t.like(rejected, { json: { code: 'disk-full' }, outcome: 'not-counted' });
+      t.is((await node.request('GET', `/counter/${rejected.name}/consistent_value`)).body, '0');
+      t.is((await node.request('POST', '/counter/before', '1')).status, 200);
+      // The cluster depends on the full node now, and load balancers must be able to send it deletes.
+      await node.ready();
+    }
+    const { output } = await quorate('status', '--node', other.node);
+    t.regex(output, /^Writes that need space are failing: node \d has a full disk/);
+    await resizeDisk(disk, '24m');
+    for (const node of [victim, other]) await createUntil(node, 200);
+    t.regex(victim.log, /"disk is full".*"disk has space again"/s);
+  },
+);
+
+diskTest(
+  'a node exits with a clear error when another program fills its disk, and recovers without data loss',
+  async (t) => {
+    const small = await withSmallDisk(t);
+    const { cluster, victim, other, disk } = small;
+    try {
+      const counters = Array.from({ length: AT_ONCE }, (_, at) => `c${at}`);
+      for (const counter of ['before', ...counters])
+        t.is((await victim.request('POST', `/counter/${counter}`, '1')).status, 200);
+      await fill(disk);
+
+      const acknowledged: string[] = [];
+      const uncertain: string[] = [];
+      const reasons: string[] = [];
+      const increment = async (counter: string) => {
+        const response = await victim.request('POST', `/counter/${counter}`, LONG_AMOUNT).catch(() => null);
+        const isAcknowledged = response?.status === 200 || response?.status === 202;
+        (isAcknowledged ? acknowledged : uncertain).push(counter);
+        if (!isAcknowledged && response !== null) reasons.push(response.body);
+      };
+      while (uncertain.length === 0) await Promise.all(counters.map(increment));
+      t.is(await victim.exited(), 74);
+      for (const reason of reasons) t.regex(reason, /this node's store has failed/);
+      const { message, reason = '', advice = '' } = lastLine(victim);
+      t.is(message, 'exiting after a failure');
+      t.true(reason.startsWith(`${disk}: the disk is full`), reason);
+      t.regex(advice, /^The data is intact/);
+
+      t.is((await other.request('POST', '/counter/after', '1')).status, 200);
+      const read = async (counter: string) =>
+        (await other.request('GET', `/counter/${counter}/consistent_value`)).body;
+      t.is(await read('before'), '1');
+      t.true(acknowledged.length > 0);
+      for (const counter of counters) {
+        const counted = Number(BigInt(await read(counter)) / BigInt(LONG_AMOUNT));
+        const extra = counted - acknowledged.filter((one) => one === counter).length;
+        t.true(extra === 0 || (extra === 1 && uncertain.includes(counter)), counter);
+      }
+
+      await resizeDisk(disk, '64m');
+      await victim.start();
+      await victim.ready();
+      t.is((await victim.request('GET', '/counter/after/consistent_value')).body, '1');
+    } catch (error) {
+      t.log(cluster.logs);
+      throw error;
+    }
+  },
+);
 
 slowTest('a hung disk does not prevent a node from exiting on SIGTERM', async (t) => {
   const cluster = await ProcessCluster.start(1);

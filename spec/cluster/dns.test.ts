@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { LOOKUPS_PER_PROCESS } from '../../src/base/net/system-lookup.ts';
 import type { ConfigReport } from '../../src/service/api/service.ts';
+import { needing, succeeds } from '../needs.ts';
 import { eventually, NodeProcess, ProcessCluster } from './processes.ts';
 
-const canMount =
-  spawnSync('unshare', ['--mount', 'mount', '--bind', '/etc/hosts', '/etc/resolv.conf']).status === 0;
-const rootTest = canMount ? test.serial : test.serial.skip;
+const canMount = succeeds('unshare', '--mount', 'mount', '--bind', '/etc/hosts', '/etc/resolv.conf');
+const rootTest = needing({ 'mount namespaces': canMount }, test.serial);
 
 /** resolv.conf can't name a port, so each process uses its own loopback address. */
 const SERVER = `127.${64 + (process.pid >> 16)}.${(process.pid >> 8) & 255}.${process.pid & 255}`;

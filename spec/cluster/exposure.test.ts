@@ -7,9 +7,10 @@ import test, { type ExecutionContext } from 'ava';
 import { LAUNCHER } from '../built.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { missing, Network } from '../harness/network.ts';
+import { needing, unless } from '../needs.ts';
 import { eventually } from './processes.ts';
 
-const onMachines = missing() === null ? test.serial : test.serial.skip;
+const onMachines = needing(unless(missing()), test.serial);
 const network = new Network(3);
 const ADDRESSES = [1, 2, 3].map((n) => network.address(n));
 const [FIRST = '', SECOND = ''] = ADDRESSES;

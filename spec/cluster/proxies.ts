@@ -59,6 +59,11 @@ export function isInstalled({ name }: ProxyProgram): boolean {
   return spawnSync('sh', ['-c', `command -v ${name.toLowerCase()} && command -v curl`]).status === 0;
 }
 
+/** What a test of these proxies needs (see needs.ts). */
+export function needsOf(...proxies: readonly ProxyProgram[]): Record<string, boolean> {
+  return Object.fromEntries(proxies.map((proxy) => [`${proxy.name} with curl`, isInstalled(proxy)]));
+}
+
 /** The first code block under the proxy's heading in `guide`, a file in docs/. */
 export function snippetOf(guide: string, { name }: ProxyProgram): string {
   const text = readFileSync(new URL(`../../docs/${guide}`, import.meta.url), 'utf8');

@@ -6,8 +6,9 @@ import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/protocols/http/routes/watch.ts';
 import { slow } from '../extent.ts';
+import { needing } from '../needs.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
-import { isInstalled, PROXIES, type ProxyProgram, runProxy, snippetOf } from './proxies.ts';
+import { needsOf, PROXIES, type ProxyProgram, runProxy, snippetOf } from './proxies.ts';
 
 /** The response timeout that all the configurations use. */
 const PROXY_TIMEOUT_MS = 10_000;
@@ -134,7 +135,7 @@ test('a 503 always has a Content-Length', (t) => {
 
 for (const proxy of PROXIES) {
   const { name } = proxy;
-  const check = isInstalled(proxy) ? test : test.skip;
+  const check = needing(needsOf(proxy), test);
   const slowCheck = slow(check);
 
   check(`${name} passes names, same-origin writes and watches through, and blocks /peer/`, async (t) => {

@@ -12,8 +12,9 @@ import type { CounterRecord } from '../../src/service/backup/records.ts';
 import { backupOf, countersIn, fileWith } from '../app/cli/backups.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { connectRaw } from '../base/net/raw-client.ts';
-import { hasPython, invoicesIn, runJob } from '../billing/job.ts';
+import { invoicesIn, JOB, runJob } from '../billing/job.ts';
 import { LAUNCHER } from '../built.ts';
+import { needing } from '../needs.ts';
 import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
 import {
   eventually,
@@ -100,75 +101,69 @@ async function stallingProxy(t: ExecutionContext, node: NodeProcess) {
   return { stalled, address: `127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
-(hasPython ? test : test.skip)(
-  'a restore loses no customer, no acknowledged write and no invoice',
-  async (t) => {
-    const policies = await fileWith(t, POLICIES);
-    const cluster = await ProcessCluster.start(3, (port) => [
-      '--policies',
-      policies,
-      ...grpcFlags(port),
-      ...redisFlags(port),
-    ]);
-    t.teardown(() => cluster.dispose());
-    const { nodes } = cluster;
-    const [a, , c] = nodes as [NodeProcess, NodeProcess, NodeProcess];
-    const [file, database] = [
-      join(cluster.directory, 'backup.ndjson'),
-      join(cluster.directory, 'invoices.db'),
-    ];
-    await writeFile(file, await backupOf(Array.from({ length: CUSTOMERS }, (_, at) => customerOf(at))));
-    t.like(await quorate('import', file, '--node', a.node), { code: 0 });
-    const load = startClients(nodes);
-    t.teardown(() => Object.assign(load, { isRunning: false }));
-    await eventually('the clients write', async () => load.acknowledged.length > 100 || null);
-    // A write in flight could be in the backup, and be acknowledged by the new cluster too. So the clients move on first.
-    t.like(await quorate('export', '--output', file, '--node', a.node), { code: 0 });
-    const exported = load.acknowledged.length;
-    await eventually('the clients move on', async () => load.acknowledged.length > exported + 200 || null);
-    await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
-    for (const node of nodes) await cluster.lose(node);
-    await Promise.all(nodes.map((node) => node.start()));
-    load.acknowledged.length = 0;
-    const job = {
-      database,
-      url: nodes.map(({ url }) => url).join(),
-      plans: ['default'],
-      until: Date.now() - 3_600_000,
-    };
-    const billed = eventually('the job succeeds', async () => (await runJob(job)).code === 0 || null);
+needing(JOB, test)('a restore loses no customer, no acknowledged write and no invoice', async (t) => {
+  const policies = await fileWith(t, POLICIES);
+  const cluster = await ProcessCluster.start(3, (port) => [
+    '--policies',
+    policies,
+    ...grpcFlags(port),
+    ...redisFlags(port),
+  ]);
+  t.teardown(() => cluster.dispose());
+  const { nodes } = cluster;
+  const [a, , c] = nodes as [NodeProcess, NodeProcess, NodeProcess];
+  const [file, database] = [join(cluster.directory, 'backup.ndjson'), join(cluster.directory, 'invoices.db')];
+  await writeFile(file, await backupOf(Array.from({ length: CUSTOMERS }, (_, at) => customerOf(at))));
+  t.like(await quorate('import', file, '--node', a.node), { code: 0 });
+  const load = startClients(nodes);
+  t.teardown(() => Object.assign(load, { isRunning: false }));
+  await eventually('the clients write', async () => load.acknowledged.length > 100 || null);
+  // A write in flight could be in the backup, and be acknowledged by the new cluster too. So the clients move on first.
+  t.like(await quorate('export', '--output', file, '--node', a.node), { code: 0 });
+  const exported = load.acknowledged.length;
+  await eventually('the clients move on', async () => load.acknowledged.length > exported + 200 || null);
+  await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
+  for (const node of nodes) await cluster.lose(node);
+  await Promise.all(nodes.map((node) => node.start()));
+  load.acknowledged.length = 0;
+  const job = {
+    database,
+    url: nodes.map(({ url }) => url).join(),
+    plans: ['default'],
+    until: Date.now() - 3_600_000,
+  };
+  const billed = eventually('the job succeeds', async () => (await runJob(job)).code === 0 || null);
 
-    const command = ['restore', file, '--members', nodes.map(({ node }) => node).join()];
-    const proxy = await stallingProxy(t, a);
-    const first = spawn(process.execPath, [LAUNCHER, ...command, '--node', proxy.address], {
-      stdio: 'ignore',
-    });
-    await proxy.stalled;
-    first.kill('SIGKILL');
-    await Promise.all([once(first, 'exit'), a.stop('SIGKILL')]);
-    await a.start();
-    for (const node of nodes) t.like(await node.request('POST', '/counter/plain', '1'), { status: 503 });
-    const envoy = rateLimitClient(t, c.grpcAddress);
-    t.like(await envoy([descriptor('user=a', 1, '5/HOUR')]), { code: 'UNAVAILABLE' });
-    for (const command of REDIS_COMMANDS) {
-      const redis = await connectRaw(t, Number(new URL(c.url).port), REDIS_HOST);
-      redis.write(`${command}\r\n`);
-      t.regex(await redis.received('\r\n'), /^-.* being restored/, command);
-    }
-    t.deepEqual([load.acknowledged, invoicesIn(database)], [[], []]);
-    await c.stop('SIGKILL');
-    t.like(await quorate(...command), { code: 0 });
-    await c.start();
+  const command = ['restore', file, '--members', nodes.map(({ node }) => node).join()];
+  const proxy = await stallingProxy(t, a);
+  const first = spawn(process.execPath, [LAUNCHER, ...command, '--node', proxy.address], {
+    stdio: 'ignore',
+  });
+  await proxy.stalled;
+  first.kill('SIGKILL');
+  await Promise.all([once(first, 'exit'), a.stop('SIGKILL')]);
+  await a.start();
+  for (const node of nodes) t.like(await node.request('POST', '/counter/plain', '1'), { status: 503 });
+  const envoy = rateLimitClient(t, c.grpcAddress);
+  t.like(await envoy([descriptor('user=a', 1, '5/HOUR')]), { code: 'UNAVAILABLE' });
+  for (const command of REDIS_COMMANDS) {
+    const redis = await connectRaw(t, Number(new URL(c.url).port), REDIS_HOST);
+    redis.write(`${command}\r\n`);
+    t.regex(await redis.received('\r\n'), /^-.* being restored/, command);
+  }
+  t.deepEqual([load.acknowledged, invoicesIn(database)], [[], []]);
+  await c.stop('SIGKILL');
+  t.like(await quorate(...command), { code: 0 });
+  await c.start();
 
-    await eventually('the clients write again', async () => load.acknowledged.length > 100 || null);
-    load.isRunning = false;
-    await Promise.all([load.finished, billed]);
-    t.false(load.statuses.has(202));
-    const expected = new Map(
-      (await countersIn(await readFile(file, 'utf8'))).map(({ name, value }) => [name, Number(value)]),
-    );
-    for (const name of load.acknowledged) expected.set(name, (expected.get(name) as number) + 1);
-    t.deepEqual(await valuesAt(c), expected);
-    t.is(invoicesIn(database).filter(({ used }) => used === '9').length, CUSTOMERS);
-  },
-);
+  await eventually('the clients write again', async () => load.acknowledged.length > 100 || null);
+  load.isRunning = false;
+  await Promise.all([load.finished, billed]);
+  t.false(load.statuses.has(202));
+  const expected = new Map(
+    (await countersIn(await readFile(file, 'utf8'))).map(({ name, value }) => [name, Number(value)]),
+  );
+  for (const name of load.acknowledged) expected.set(name, (expected.get(name) as number) + 1);
+  t.deepEqual(await valuesAt(c), expected);
+  t.is(invoicesIn(database).filter(({ used }) => used === '9').length, CUSTOMERS);
+});

@@ -9,6 +9,7 @@ import { quorate } from '../app/cli/quorate.ts';
 import { checkOut, hasCommit, RELEASE_2_1_0 } from '../check-out.ts';
 import { eventually, NodeProcess, ProcessCluster, toleratePauses } from '../cluster/processes.ts';
 import { isFull } from '../extent.ts';
+import { needing } from '../needs.ts';
 import { CustomerLoad, historyOf, POLICIES, recordsOf, TODAY } from './customers.ts';
 
 const DAY_MS = 86_400_000;
@@ -21,7 +22,7 @@ NodeProcess.nodeFlags = [
   '--import',
   import.meta.resolve('../../examples/saas/clock.mjs'),
 ];
-const upgradeTest = hasCommit(RELEASE_2_1_0) ? test.serial : test.serial.skip;
+const upgradeTest = needing({ 'the git history of 2.1.0': hasCommit(RELEASE_2_1_0) }, test.serial);
 
 /** Starts three nodes of 2.1.0 at noon of TODAY, and imports the customers with these numbers. */
 async function startOldCluster(t: ExecutionContext, customers: readonly number[]) {

@@ -6,6 +6,7 @@ import { mergeHistories } from '../../dashboard/history.ts';
 import { quorate } from '../app/cli/quorate.ts';
 import { CalendarCluster } from '../billing/calendar-cluster.ts';
 import { eventually, type NodeProcess, TIMEOUT_MS } from '../cluster/processes.ts';
+import { needing } from '../needs.ts';
 import { hasBrowser, launchBrowser, PHONE } from './browser.ts';
 
 const POLICIES = `policies:
@@ -16,7 +17,7 @@ const POLICIES = `policies:
   partners: { prefix: "partner:", expire: never, plans: { standard: { limit: 500/day } } }`;
 const NOW = '2030-02-10T00:00:00Z';
 
-const check = hasBrowser ? test.serial : test.skip;
+const check = needing({ Chromium: hasBrowser }, test.serial);
 let cluster: CalendarCluster;
 let browser: Browser;
 let invoices: unknown;

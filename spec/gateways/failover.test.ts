@@ -1,8 +1,9 @@
-/** All installed gateways face each fault at once. `npm run bench -- recipes` measures how long they take to recover. */
+/** All gateways face each fault at once. `npm run bench -- recipes` measures how long they take to recover. */
 import test, { type ExecutionContext } from 'ava';
 import { eventually, type NodeProcess, type ProcessCluster } from '../cluster/processes.ts';
-import { isInstalled } from '../cluster/proxies.ts';
+import { needsOf } from '../cluster/proxies.ts';
 import { slowTest } from '../extent.ts';
+import { needing } from '../needs.ts';
 import { FAULTS, type Fault, pickVictim, type Role, startCluster } from './faults.ts';
 import {
   GATEWAYS,
@@ -21,7 +22,7 @@ const LANES = 2;
 /** A gateway that fails open too early admits more than the limit. */
 const OPTIONS: readonly Variant[] = ['failing open'];
 
-const installed = GATEWAYS.filter(isInstalled);
+const EVERY_GATEWAY = needsOf(...GATEWAYS);
 const stack = new AsyncDisposableStack();
 let cluster: ProcessCluster;
 let users = 0;
@@ -67,7 +68,7 @@ async function survive(t: ExecutionContext, fault: Fault, role: Role): Promise<v
   const { victim, addresses } = await pickVictim(cluster, role);
   // New gateways don't yet avoid the victim of an earlier test.
   const gateways: RunningGateway[] = [];
-  for (const gateway of installed)
+  for (const gateway of GATEWAYS)
     for (const variants of [[], OPTIONS.filter((variant) => offers(gateway, variant))])
       gateways.push(await startGateway(t, gateway, addresses, { variants }));
   // The user with nothing left shows that a rejection survives a failover.
@@ -104,7 +105,7 @@ async function survive(t: ExecutionContext, fault: Fault, role: Role): Promise<v
 for (const fault of FAULTS)
   for (const role of ['the leader', 'a follower'] as const) {
     const check = role === 'the leader' && ['killed', 'frozen'].includes(fault.name) ? test.serial : slowTest;
-    (installed.length > 0 ? check : test.serial.skip)(
+    needing(EVERY_GATEWAY, check)(
       `gateways enforce the limit without errors while ${role} is ${fault.name}`,
       (t) => survive(t, fault, role),
     );

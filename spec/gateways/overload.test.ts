@@ -3,7 +3,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { eventually, grpcFlags, type NodeProcess, type ProcessCluster } from '../cluster/processes.ts';
-import { isInstalled, PROXIES, runProxy, snippetOf } from '../cluster/proxies.ts';
+import { needsOf, PROXIES, runProxy, snippetOf } from '../cluster/proxies.ts';
+import { needing } from '../needs.ts';
 import { GrpcClient } from '../protocols/grpc/client.ts';
 import { overload, startCluster } from './faults.ts';
 import { GATEWAYS, startGateway } from './recipes.ts';
@@ -46,7 +47,7 @@ async function statusesOf(send: () => Promise<{ status: number | undefined }>) {
 
 for (const gateway of GATEWAYS)
   for (const variants of [[], ['failing open']] as const)
-    (isInstalled(gateway) ? test.serial : test.serial.skip)(
+    needing(needsOf(gateway), test.serial)(
       `${[gateway.name, ...variants].join(' ')} fails over from one overloaded node, but not among several`,
       async (t) => {
         const { attempts, addresses } = await startRelays(t);
@@ -73,7 +74,7 @@ for (const gateway of GATEWAYS)
     );
 
 for (const proxy of PROXIES)
-  (isInstalled(proxy) ? test.serial : test.serial.skip)(
+  needing(needsOf(proxy), test.serial)(
     `${proxy.name} as a load balancer passes on the 503 of an overloaded node, and keeps using that node`,
     async (t) => {
       const { attempts, addresses } = await startRelays(t);

@@ -5,7 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../../src/counter/policy/file.ts';
 import { Authenticator } from '../../src/service/auth/authenticator.ts';
-import { isInstalled } from '../cluster/proxies.ts';
+import { needsOf } from '../cluster/proxies.ts';
+import { needing } from '../needs.ts';
 import { ask, serve } from '../protocols/http/harness.ts';
 import { tokensOf } from '../service/auth/access.ts';
 import {
@@ -80,7 +81,7 @@ async function start(t: ExecutionContext, gateway: Gateway, setup: Setup = {}) {
 
 for (const gateway of GATEWAYS) {
   const { name } = gateway;
-  const check = isInstalled(gateway) ? test.serial : test.serial.skip;
+  const check = needing(needsOf(gateway), test.serial);
   const checkVariant = (
     variant: Variant,
     title: string,

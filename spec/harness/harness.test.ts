@@ -10,6 +10,7 @@ import test from 'ava';
 import { artifact } from '../built.ts';
 import { eventually } from '../cluster/processes.ts';
 import { slowTest } from '../extent.ts';
+import { needing, unless } from '../needs.ts';
 import { missing } from './network.ts';
 import { missedExpectations, show } from './report.ts';
 import { type RunOptions, runScenario } from './run.ts';
@@ -46,7 +47,7 @@ test('every scenario has a unique name and a description', (t) => {
 });
 
 if (reason !== null) {
-  test.skip(`the artifact in network namespaces: skipped, ${reason}`, () => {});
+  needing(unless(reason), test)('the artifact in network namespaces', () => {});
 } else {
   let directory = '';
   let archive = '';

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import test from 'ava';
+import { needing, unless } from '../needs.ts';
 import { type Cut, missing, missingForDelays, Network } from './network.ts';
 
 /**
@@ -22,7 +23,7 @@ const caller = (host: string) => `${END} const socket = net.connect(${PORT}, '${
 const reason = missing();
 
 if (reason !== null) {
-  test.skip(`network partitions: skipped, ${reason}`, () => {});
+  needing(unless(reason), test)('network partitions', () => {});
 } else {
   for (const [cut, said] of Object.entries({ none: 'received', reject: 'ECONNRESET' })) {
     test.serial(`simultaneous writes in both directions, partition: ${cut}`, async (t) => {
@@ -73,7 +74,7 @@ const ECHO = `
 const reasonForDelays = missingForDelays();
 
 if (reasonForDelays !== null) {
-  test.skip(`link delays: skipped, ${reasonForDelays}`, () => {});
+  needing(unless(reasonForDelays), test)('link delays', () => {});
 } else {
   test.serial('delays keep the order of packets, and neither they nor loss affect clients', async (t) => {
     const network = new Network(2);

@@ -1,5 +1,5 @@
 /** In a container, the command is PID 1, which the kernel spares the default action of a signal (pid_namespaces(7)). */
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
@@ -10,11 +10,12 @@ import { LONG_AMOUNT, rotateJournal } from '../../cluster/journal.ts';
 import { eventually, ProcessCluster } from '../../cluster/processes.ts';
 import { firstLine, start } from '../../consensus/store/programs/child.ts';
 import { slowTest } from '../../extent.ts';
+import { needing, succeeds } from '../../needs.ts';
 
 const UNSHARE = ['--map-root-user', '--pid', '--fork', '--kill-child'];
-const hasNamespaces = spawnSync('unshare', [...UNSHARE, 'true']).status === 0;
-const namespaceTest = hasNamespaces ? test : test.skip;
-const slowNamespaceTest = hasNamespaces ? slowTest : test.skip;
+const NAMESPACES = { 'PID namespaces': succeeds('unshare', ...UNSHARE, 'true') };
+const namespaceTest = needing(NAMESPACES, test);
+const slowNamespaceTest = needing(NAMESPACES, slowTest);
 
 /** Sends SIGTERM to the command that `unshare` has forked. */
 async function terminateChildOf(pid: number | undefined): Promise<void> {

@@ -1,12 +1,13 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import manifest from '../../../package.json' with { type: 'json' };
 import { buildIn, packageVersionOf } from '../../../src/base/observe/build.ts';
+import { needing, programs } from '../../needs.ts';
 
-const withGit = spawnSync('git', ['--version']).error === undefined ? test : test.skip;
+const withGit = needing(programs('git'), test);
 const release = `${manifest.version}-dev`;
 const UNKNOWN = { release, commit: null, version: release };
 

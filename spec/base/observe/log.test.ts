@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { MAX_STDIO_BYTES } from '../../../src/base/observe/stdio.ts';
+import { LINUX, needing, programs } from '../../needs.ts';
 
 const LOG = fileURLToPath(new URL('../../../src/base/observe/log.ts', import.meta.url));
 /** Logs one line for each input on stdin, then confirms on stdout that it is still running. */
@@ -39,7 +40,7 @@ async function logHostile(shell: string): Promise<string> {
   return (await promisify(execFile)('/bin/sh', ['-c', shell], { env })).stdout;
 }
 
-const terminalTest = process.platform === 'linux' && existsSync('/usr/bin/script') ? test : test.skip;
+const terminalTest = needing({ ...LINUX, ...programs('script') }, test);
 
 test('JSON has no raw control characters, not even those that it allows', async (t) => {
   const line = await logHostile('eval "$LOG" 2>&1');
@@ -64,7 +65,7 @@ test('the process keeps running when the reader of its log goes away', async (t)
   }
 });
 
-(existsSync('/dev/full') ? test : test.skip)(
+needing({ '/dev/full': existsSync('/dev/full') }, test)(
   'the process keeps running when its log is on a full disk',
   async (t) => {
     const command = `"${process.execPath}" --eval "$PROGRAM" "${LOG}" 2>/dev/full`;

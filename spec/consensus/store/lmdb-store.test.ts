@@ -13,6 +13,7 @@ import { type CounterRegister, entryKey, type Store } from '../../../src/consens
 import { NAMES_PER_GENERATION } from '../../../src/consensus/store/tables/contents.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { sized, slowTest } from '../../extent.ts';
+import { needing } from '../../needs.ts';
 import { storeContract } from './contract.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
 import {
@@ -277,25 +278,28 @@ for (const [load, elapsedMs, generation] of [
 
 const MAPS = '/proc/self/maps';
 
-(existsSync(MAPS) ? test : test.skip)('the data file is mapped only once, even as it grows', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory,
-    durability: 'process',
-    journalBytes: 1,
-  });
-  t.teardown(() => store.close());
-  const maps = async () => {
-    const lines = (await readFile(MAPS, 'utf8')).split('\n');
-    return lines.filter((line) => line.includes(directory) && line.endsWith('.mdb')).length;
-  };
-  t.is(await maps(), 1);
-  for (const slot of [1, 2, 3, 4])
-    await persist(store, writeOf(counterWrite('large', chosen(slot, 10n ** 800_000n))));
-  t.true((await stat(`${directory}/quorate.mdb`)).size > 600_000);
-  t.is(await maps(), 1);
-});
+needing({ [MAPS]: existsSync(MAPS) }, test)(
+  'the data file is mapped only once, even as it grows',
+  async (t) => {
+    const directory = await temporaryDirectory(t);
+    const store = await openLmdbStore({
+      machine: COUNTER_MACHINE,
+      directory,
+      durability: 'process',
+      journalBytes: 1,
+    });
+    t.teardown(() => store.close());
+    const maps = async () => {
+      const lines = (await readFile(MAPS, 'utf8')).split('\n');
+      return lines.filter((line) => line.includes(directory) && line.endsWith('.mdb')).length;
+    };
+    t.is(await maps(), 1);
+    for (const slot of [1, 2, 3, 4])
+      await persist(store, writeOf(counterWrite('large', chosen(slot, 10n ** 800_000n))));
+    t.true((await stat(`${directory}/quorate.mdb`)).size > 600_000);
+    t.is(await maps(), 1);
+  },
+);
 
 test('a restart replays only the end of a checkpointed generation, and still finds every vote', async (t) => {
   const small = {

@@ -3,23 +3,17 @@ import { mkdir, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
+import { mountScript } from './disk.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 const execute = promisify(execFile);
 
-/** Null if this machine can't mount it. `rot` changes a file's first copy of a text on the disk, and the kernel's cache doesn't notice. */
+/** The test needs `mounting(type)`. `rot` changes a file's first copy of a text on the disk, and the kernel's cache doesn't notice. */
 export async function mountedDisk(t: ExecutionContext, type: 'ext4' | 'ramfs') {
   const parent = await temporaryDirectory(t);
   const [image, disk] = [join(parent, 'image'), join(parent, 'disk')];
   await mkdir(disk);
-  try {
-    if (type === 'ext4') await execute('mkfs.ext4', ['-q', '-b', '4096', image, '300M']);
-    await execute('mount', ['-t', type, ...(type === 'ext4' ? ['-o', 'loop', image] : ['none']), disk]);
-  } catch (error) {
-    t.log('SKIPPED: mounting a disk requires root', String(error));
-    t.pass();
-    return null;
-  }
+  await execute('sh', mountScript(type, disk, image));
   // See `mountDisk`.
   t.teardown(async () => void (await execute('umount', ['--lazy', disk])));
   const rot = async (file: string, text: string) => {

@@ -6,9 +6,10 @@ import type { Result } from '../../../src/service/api/execute.ts';
 import { Metrics, metered } from '../../../src/service/statistics/metrics.ts';
 import { type Call, TestService } from '../../app/node/test-service.ts';
 import { documentedMetrics } from '../../compatibility/names.ts';
+import { LINUX, needing } from '../../needs.ts';
 import { ask, serve } from './harness.ts';
 
-test('the reference documents exactly the metrics that a node exports', async (t) => {
+needing(LINUX, test)('the reference documents exactly the metrics that a node exports', async (t) => {
   const metrics = new Metrics();
   metrics.disk = { used: 1_000, free: 2_000 };
   metrics.space = { available: 2_500, reserve: 500, isFull: false };
@@ -39,7 +40,6 @@ test('the reference documents exactly the metrics that a node exports', async (t
       return [name, [`type ${type}`, ...names.map((label) => `label ${label}`)]];
     },
   );
-  if (process.platform !== 'linux') return t.true(answered.length > 0);
   t.deepEqual(documentedMetrics(join(import.meta.dirname, '../../..')), Object.fromEntries(answered));
   t.true(text.includes('\nquorate_tls_certificate_expiry_timestamp_seconds 1800000000\n'));
   t.deepEqual(text.match(/^quorate_file_rejected.*/gm), ['quorate_file_rejected{file="policies"} 1']);

@@ -10,6 +10,7 @@ import { Redis } from 'ioredis';
 import { eventually, toleratePauses } from '../../cluster/processes.ts';
 import { createDirectory } from '../../consensus/store/temporary.ts';
 import { slow } from '../../extent.ts';
+import { needing } from '../../needs.ts';
 import { RedisCluster } from './nodes.ts';
 
 const guide = await readFile(new URL('../../../docs/redis.md', import.meta.url), 'utf8');
@@ -21,7 +22,7 @@ const POLICIES =
   'policies: { api: { prefix: "api:", expire: never, default: free, plans: { free: { limit: 100/month } } } }';
 
 const version = spawnSync('redis-server', ['--version'], { encoding: 'utf8' }).stdout ?? '';
-const installed = Number(/v=(\d+)/.exec(version)?.[1]) >= 7 ? test.serial : test.serial.skip;
+const installed = needing({ 'Redis 7': Number(/v=(\d+)/.exec(version)?.[1]) >= 7 }, test.serial);
 
 toleratePauses();
 const resources = new AsyncDisposableStack();

@@ -17,10 +17,11 @@ import { BucketArchive } from '../../../src/service/backup/archive/s3.ts';
 import { authority, identity } from '../../base/security/credentials.ts';
 import { eventually, freePorts } from '../../cluster/processes.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
+import { needing } from '../../needs.ts';
 import { CREDENTIALS, hasSeaweedFs, ROTATED, S3Server, useEnvironment } from './bucket.ts';
 import { failure, SLOW_DOWN, StrictBucket } from './strict-bucket.ts';
 
-const s3Test = hasSeaweedFs ? test.serial : test.serial.skip;
+const s3Test = needing({ SeaweedFS: hasSeaweedFs }, test.serial);
 /** Two parts, the first of which the SDK sends with "Expect: 100-continue". */
 const LARGE = randomBytes(5_300_000);
 const SMALL = Buffer.from('content');

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import test from 'ava';
 import { checkFileSystem } from '../../../../src/consensus/store/directory/data-directory.ts';
-import { mountDisk } from '../disk.ts';
+import { diskTest, mountDisk } from '../disk.ts';
 import { temporaryDirectory } from '../temporary.ts';
 
 test('checkFileSystem accepts a usable directory and leaves no files behind', async (t) => {
@@ -15,9 +15,9 @@ test('checkFileSystem rejects a missing directory', async (t) => {
   await t.throwsAsync(checkFileSystem(`${directory}/gone`), { code: 'ENOENT' });
 });
 
-test('checkFileSystem rejects a full disk and leaves no files behind', async (t) => {
+diskTest('checkFileSystem rejects a full disk and leaves no files behind', async (t) => {
   const directory = await temporaryDirectory(t);
-  if (!(await mountDisk(t, directory, 'size=64k'))) return;
+  await mountDisk(t, directory, 'size=64k');
   await t.throwsAsync(checkFileSystem(directory), {
     message: /expected at least 16777216 bytes of free space/,
   });

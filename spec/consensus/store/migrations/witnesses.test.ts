@@ -9,7 +9,7 @@ import { DATA_FILE, openLmdbStore } from '../../../../src/consensus/store/lmdb-s
 import { OLDEST_FORMAT } from '../../../../src/consensus/store/migrations/format.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
-import { mountDisk, resizeDisk } from '../disk.ts';
+import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { allDue, counterWrite, expiring, persist, writeOf } from '../samples.ts';
 import { overwrite, type Page, pagesOf, withZeroedSector } from '../sweep/pages.ts';
 import { checkpointAll } from '../sweep/trial.ts';
@@ -54,20 +54,23 @@ test('a scan that ends early is damage, and never becomes what the witnesses say
   await t.throwsAsync(openIn(directory), { message: /registers\/.* is damaged/ });
 });
 
-test('a start without space for the witnesses says how much it needs, and succeeds once it has that', async (t) => {
-  const directory = await temporaryDirectory(t);
-  if (!(await mountDisk(t, directory, 'size=64m'))) return;
-  const original = await temporaryDirectory(t);
-  await createWithoutWitnesses(original);
-  cpSync(original, directory, { recursive: true });
-  const { blocks, bfree, bsize } = statfsSync(directory);
-  await resizeDisk(directory, String((blocks - bfree) * bsize + 300_000));
-  const { message } = await t.throwsAsync(openIn(directory), { instanceOf: FullDiskError });
-  const [, needed] =
-    /too full to upgrade the data from 2\.0: expected at least (\d+) bytes/.exec(message) ?? [];
-  await resizeDisk(directory, String((blocks - bfree) * bsize + Number(needed) + 300_000));
-  const store = await openIn(directory);
-  t.teardown(() => store.close());
-  t.deepEqual(store.names(null, Infinity), NAMES);
-  t.deepEqual(allDue(store, DUE, NAMES.length, 1), NAMES);
-});
+diskTest(
+  'a start without space for the witnesses says how much it needs, and succeeds once it has that',
+  async (t) => {
+    const directory = await temporaryDirectory(t);
+    await mountDisk(t, directory, 'size=64m');
+    const original = await temporaryDirectory(t);
+    await createWithoutWitnesses(original);
+    cpSync(original, directory, { recursive: true });
+    const { blocks, bfree, bsize } = statfsSync(directory);
+    await resizeDisk(directory, String((blocks - bfree) * bsize + 300_000));
+    const { message } = await t.throwsAsync(openIn(directory), { instanceOf: FullDiskError });
+    const [, needed] =
+      /too full to upgrade the data from 2\.0: expected at least (\d+) bytes/.exec(message) ?? [];
+    await resizeDisk(directory, String((blocks - bfree) * bsize + Number(needed) + 300_000));
+    const store = await openIn(directory);
+    t.teardown(() => store.close());
+    t.deepEqual(store.names(null, Infinity), NAMES);
+    t.deepEqual(allDue(store, DUE, NAMES.length, 1), NAMES);
+  },
+);

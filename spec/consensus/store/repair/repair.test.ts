@@ -20,7 +20,7 @@ import type { StoreWrite } from '../../../../src/consensus/store/store.ts';
 import { COUNTER_MACHINE as machine } from '../../../../src/counter/machine.ts';
 import { quorate } from '../../../app/cli/quorate.ts';
 import { damageCounter } from '../damaging.ts';
-import { mountDisk, resizeDisk } from '../disk.ts';
+import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { allPendingOf, chosen, counterWrite, nothing, pending, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
 
@@ -173,9 +173,9 @@ test('a second repair is refused until the first one is cleaned up', async (t) =
   t.is((await start()).predecessor?.id, identity);
 });
 
-test('a repair is refused until the volume can hold a second copy', async (t) => {
+diskTest('a repair is refused until the volume can hold a second copy', async (t) => {
   const disk = await temporaryDirectory(t);
-  if (!(await mountDisk(t, disk, 'size=256m'))) return;
+  await mountDisk(t, disk, 'size=256m');
   const { directory, kept, id, mark, start } = await stored(t, { disk });
   mark();
   const needed = 2 * (await usedBytes(directory)) + MIN_RESERVE_BYTES;

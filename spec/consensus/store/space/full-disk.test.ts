@@ -9,7 +9,7 @@ import { JOURNAL_BYTES } from '../../../../src/consensus/store/journal/journal.t
 import { openDatabase } from '../../../../src/consensus/store/lmdb/database.ts';
 import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
-import { mountDisk, resizeDisk } from '../disk.ts';
+import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { run } from '../programs/child.ts';
 import { temporaryDirectory } from '../temporary.ts';
 
@@ -20,10 +20,11 @@ async function withDisk(
   body: (disk: string) => Promise<void>,
 ): Promise<void> {
   const disk = await temporaryDirectory(t);
-  if (await mountDisk(t, disk, options)) await body(disk);
+  await mountDisk(t, disk, options);
+  await body(disk);
 }
 
-test('a full disk fails writes but not reads, and loses nothing acknowledged', (t) =>
+diskTest('a full disk fails writes but not reads, and loses nothing acknowledged', (t) =>
   withDisk(t, 'size=24m', async (disk) => {
     const directory = join(disk, 'data');
     const filled = await run(t, 'fill', directory, String(JOURNAL_BYTES));
@@ -45,40 +46,46 @@ test('a full disk fails writes but not reads, and loses nothing acknowledged', (
     const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
     t.is(store.names(null, Infinity).length, counters);
     await store.close();
-  }));
+  }),
+);
 
-test('a checkpoint that fits only in part is reported as a full disk, although the LMDB of lmdb-js 2.9.4 calls that EIO', (t) =>
-  withDisk(t, 'size=1m', async (disk) => {
-    const { root, writer, meta } = openDatabase(join(disk, 'data.mdb'), 'disk');
-    const records = new Map([['large', Buffer.alloc(2_000_000)]]);
-    const error = await t.throwsAsync(writer.commit({ kind: 'put', table: meta.name, records }));
-    await writer.close();
-    await root.close();
-    t.true(isOutOfSpace(error), error.message);
-    t.deepEqual(await readdir(disk), ['data.mdb', 'data.mdb-lock']);
-  }));
+diskTest(
+  'a checkpoint that fits only in part is reported as a full disk, although the LMDB of lmdb-js 2.9.4 calls that EIO',
+  (t) =>
+    withDisk(t, 'size=1m', async (disk) => {
+      const { root, writer, meta } = openDatabase(join(disk, 'data.mdb'), 'disk');
+      const records = new Map([['large', Buffer.alloc(2_000_000)]]);
+      const error = await t.throwsAsync(writer.commit({ kind: 'put', table: meta.name, records }));
+      await writer.close();
+      await root.close();
+      t.true(isOutOfSpace(error), error.message);
+      t.deepEqual(await readdir(disk), ['data.mdb', 'data.mdb-lock']);
+    }),
+);
 
 for (const [disk, needed] of [
   ['size=64k', '16777216 bytes of free space, found '],
   ['size=60m,nr_inodes=2', '8 free inodes, found '],
   ['size=60m,nr_inodes=5', '8 free inodes, found '],
 ] as const) {
-  test(`creating a store on a full disk reports the path and the space needed: ${disk}`, (t) =>
+  diskTest(`creating a store on a full disk reports the path and the space needed: ${disk}`, (t) =>
     withDisk(t, disk, async (path) => {
       const directory = join(path, 'data');
       const { lines, end } = await run(t, 'open', directory);
       t.is(end, 0, 'LMDB does not crash');
       const { message } = JSON.parse(lines.join());
       t.true(message.startsWith(`${directory}: the disk is full: expected at least ${needed}`), message);
-    }));
+    }),
+  );
 }
 
-test('a disk without space for the data directory is reported as full', (t) =>
+diskTest('a disk without space for the data directory is reported as full', (t) =>
   withDisk(t, 'nr_inodes=1', async (disk) => {
     const directory = join(disk, 'data');
     const opened = openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
     await t.throwsAsync(opened, { message: `${directory}: the disk is full` });
-  }));
+  }),
+);
 
 test.serial('the blocks that ext4 withholds even from root do not count as free', async (t) => {
   t.teardown(syncBuiltinESMExports);
@@ -97,7 +104,7 @@ test.serial('free space is counted in blocks, and not in the larger transfer siz
   t.is(await freeBytes('.'), 4_096_000);
 });
 
-test('reopening a store on a full disk reports the full disk', (t) =>
+diskTest('reopening a store on a full disk reports the full disk', (t) =>
   withDisk(t, 'size=24m', async (disk) => {
     const directory = join(disk, 'data');
     t.is((await run(t, 'fill', directory, '1048576')).end, 0);
@@ -105,12 +112,14 @@ test('reopening a store on a full disk reports the full disk', (t) =>
     t.is(end, 0);
     const { message } = JSON.parse(lines.join());
     t.true(message.startsWith(`${directory}: the disk is full: expected at least 16777216 bytes`), message);
-  }));
+  }),
+);
 
-test('a read-only disk is reported', (t) =>
+diskTest('a read-only disk is reported', (t) =>
   withDisk(t, 'ro', async (directory) => {
     const opened = openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
     const error = await t.throwsAsync(opened, { instanceOf: StoreError });
     t.is(error.message, `${directory}: expected a directory that this user can read and write`);
     t.like(error.cause, { code: 'EROFS' });
-  }));
+  }),
+);

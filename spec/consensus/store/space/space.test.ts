@@ -10,17 +10,16 @@ import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { Space } from '../../../../src/consensus/store/space/space.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { eventually } from '../../../cluster/processes.ts';
-import { mountDisk, resizeDisk } from '../disk.ts';
+import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { chosen, counterWrite, deletion, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
 
 const MIB = 1_048_576;
 const namesOf = (batch: number) => Array.from({ length: 100 }, (_, at) => `${at}/${batch}`.padEnd(500, 'x'));
 
-/** Null if this user cannot mount a disk. */
 async function storeOn(t: ExecutionContext, size: string) {
   const directory = await temporaryDirectory(t);
-  if (!(await mountDisk(t, directory, `size=${size}`))) return null;
+  await mountDisk(t, directory, `size=${size}`);
   const seen = { isFull: false, aborts: 0 };
   const space = {
     measured({ isFull }: Space) {
@@ -37,23 +36,24 @@ async function storeOn(t: ExecutionContext, size: string) {
   return { directory, store, seen, write };
 }
 
-test('a store that reports a full disk can still update and delete its rows, which gives it space again', async (t) => {
-  const small = await storeOn(t, '24m');
-  if (small === null) return;
-  const { store, seen, write } = small;
-  let batches = 0;
-  for (; !seen.isFull; batches += 1) await write(batches);
-  t.true(batches > 10);
-  for (let batch = 0; batch < batches; batch += 1) await write(batch);
-  t.true(seen.isFull);
-  for (let batch = 0; batch < batches; batch += 1)
-    await persist(store, writeOf(...namesOf(batch).map((name) => deletion(name))));
-  await eventually('the store has space', async () => (seen.isFull ? null : true));
-});
+diskTest(
+  'a store that reports a full disk can still update and delete its rows, which gives it space again',
+  async (t) => {
+    const small = await storeOn(t, '24m');
+    const { store, seen, write } = small;
+    let batches = 0;
+    for (; !seen.isFull; batches += 1) await write(batches);
+    t.true(batches > 10);
+    for (let batch = 0; batch < batches; batch += 1) await write(batch);
+    t.true(seen.isFull);
+    for (let batch = 0; batch < batches; batch += 1)
+      await persist(store, writeOf(...namesOf(batch).map((name) => deletion(name))));
+    await eventually('the store has space', async () => (seen.isFull ? null : true));
+  },
+);
 
-test('a snapshot is aborted before it fills the disk, and the store keeps working', async (t) => {
+diskTest('a snapshot is aborted before it fills the disk, and the store keeps working', async (t) => {
   const small = await storeOn(t, '26m');
-  if (small === null) return;
   const { store, seen, write } = small;
   await write(0);
   const records = store.snapshot().counters()[Symbol.iterator]();
@@ -65,9 +65,8 @@ test('a snapshot is aborted before it fills the disk, and the store keeps workin
   t.is([...store.snapshot().counters()].length, 2_000);
 });
 
-test('a store opens on a full disk by releasing the unused part of its journal', async (t) => {
+diskTest('a store opens on a full disk by releasing the unused part of its journal', async (t) => {
   const small = await storeOn(t, '256m');
-  if (small === null) return;
   const { directory, store, write } = small;
   for (let batch = 0; batch < 50; batch += 1) await write(batch);
   await store.close();

@@ -10,9 +10,14 @@ import type { Durability } from '../../../../src/consensus/store/store.ts';
 import { PERIOD_MS } from '../../../../src/consensus/store/verification/scrubber.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { sized } from '../../../extent.ts';
+import { needing } from '../../../needs.ts';
+import { mounting } from '../disk.ts';
 import { mountedDisk } from '../loop-disk.ts';
 import { chosen, counterWrite, persist, voted, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
+
+const ext4Test = needing(mounting('ext4'), test);
+const ramfsTest = needing(mounting('ramfs'), test);
 
 const execute = promisify(execFile);
 
@@ -40,9 +45,8 @@ for (const [name, journalBytes, message] of [
   ['journal-0', 4_194_304, /journal-0: the journal is damaged: entry 2 on the disk/],
   ['quorate.mdb', 1, /quorate.mdb: the data file is damaged: the disk differs from the page cache/],
 ] as const) {
-  test(`damage to ${name} is found beneath the page cache, and marks the store`, async (t) => {
+  ext4Test(`damage to ${name} is found beneath the page cache, and marks the store`, async (t) => {
     const disk = await mountedDisk(t, 'ext4');
-    if (disk === null) return;
     const { store } = await opened(t, disk.directory, journalBytes);
     for (const counter of ['api:acme', 'b', 'c', 'd'])
       await persist(store, writeOf(counterWrite(counter, chosen(1))));
@@ -54,9 +58,8 @@ for (const [name, journalBytes, message] of [
   });
 }
 
-test('where O_DIRECT is rejected, the scrub says so, and still checks the journal', async (t) => {
+ramfsTest('where O_DIRECT is rejected, the scrub says so, and still checks the journal', async (t) => {
   const disk = await mountedDisk(t, 'ramfs');
-  if (disk === null) return;
   const { store, scrub } = await opened(t, disk.directory, 4_194_304);
   await persist(store, writeOf(counterWrite('api:acme', chosen(1))));
   const file = join(disk.directory, 'journal-0');

@@ -11,6 +11,7 @@ import { createCluster } from 'redis';
 import type { NodeProcess } from '../../../cluster/processes.ts';
 import { eventually } from '../../../cluster/processes.ts';
 import { uuidAt } from '../../../counter/uuids.ts';
+import { needing } from '../../../needs.ts';
 import { RedisCluster } from '../nodes.ts';
 
 const run = promisify(execFile);
@@ -53,10 +54,8 @@ test.before(async () => {
 test.after.always(() => cluster?.dispose());
 
 for (const [name, { command }] of Object.entries(CLIENTS)) {
-  const [declare, why] = isInstalled(name)
-    ? [test.serial, '']
-    : [test.serial.skip, ' (see spec/protocols/resp/README.md)'];
-  declare(`${name} keeps counting when its node is killed, and counts nothing twice${why}`, async (t) => {
+  const declare = needing({ [`${name} in REDIS_CLIENTS`]: isInstalled(name) }, test.serial);
+  declare(`${name} keeps counting when its node is killed, and counts nothing twice`, async (t) => {
     const [first, second] = cluster.nodes;
     if (first === undefined || second === undefined) throw new Error('no nodes');
     await killed?.start();

@@ -1,5 +1,5 @@
 /** Runs the Python, PHP and Ruby recipes of docs/redis.md against three nodes. Only their addresses are replaced. */
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
@@ -17,6 +17,7 @@ import {
 } from '../../../cluster/processes.ts';
 import { temporaryDirectory } from '../../../consensus/store/temporary.ts';
 import { blocksOf } from '../../../markdown.ts';
+import { needing, succeeds } from '../../../needs.ts';
 
 const GUIDE = readFileSync(new URL('../../../../docs/redis.md', import.meta.url), 'utf8');
 const POLICIES = 'policies: { quota: { prefix: "quota:", expire: never, limit: 3/1h } }';
@@ -39,7 +40,7 @@ const PHP = {
 const RUBY: typeof PHP = {
   language: 'ruby',
   program: 'ruby',
-  needs: 'redis-clustering',
+  needs: 'Ruby 3.3 with redis-clustering',
   evaluate: '-e',
   probe: 'require "redis-clustering"; require "securerandom"; SecureRandom.uuid_v7',
   loop: `
@@ -84,9 +85,9 @@ const CURRENT_PYTHON: typeof PHP = {
 };
 
 function testOf({ language, program, needs, evaluate, probe }: typeof PHP) {
-  const declare = spawnSync(program, [evaluate, probe]).status === 0 ? test.serial : test.serial.skip;
+  const declare = needing({ [needs]: succeeds(program, evaluate, probe) }, test.serial);
   return (title: string, run: (t: ExecutionContext) => Promise<void>) =>
-    declare(`${language}: ${title} (needs ${needs})`, run);
+    declare(`${language}: ${title} (${needs})`, run);
 }
 
 /** `redisFlags` makes this the Redis port too. */

@@ -1,0 +1,1 @@
+export default { files: ['spec/needs/sample.ts'], extensions: ['ts'], workerThreads: false };
