@@ -1,11 +1,11 @@
 import { CommanderError } from 'commander';
-import { NodeProcess } from '../spec/cluster/processes.ts';
 import { explain } from '../src/base/observe/explain.ts';
+import { NodeProcess } from '../testbed/cluster/processes.ts';
+import { interrupt, stopAll, withTemporaryDirectory } from '../testbed/resources.ts';
 import { chooseCode } from './load/code.ts';
 import { formatMinutes, parse } from './options.ts';
 import { requireDefaultScheduling } from './report/machine.ts';
 import { Report } from './report/report.ts';
-import { interrupt, stopAll, withTemporaryDirectory } from './resources.ts';
 
 const INTERRUPTED = 130;
 const USAGE = 2;

@@ -1,7 +1,7 @@
 /** The command line of `npm run bench`. */
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
-import { integer, named, number } from '../spec/command-line.ts';
+import { integer, named, number } from '../testbed/command-line.ts';
 import { BACKUP_PARTS } from './benches/backup.ts';
 import type { Bench, Settings } from './benches/bench.ts';
 import { benchesOf, NAMES, SCENARIOS } from './benches/index.ts';

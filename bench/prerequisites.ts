@@ -2,11 +2,11 @@ import { execFileSync } from 'node:child_process';
 import { statfsSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
-import { missing } from '../spec/harness/network.ts';
 import { explain } from '../src/base/observe/explain.ts';
+import { missing } from '../testbed/network/network.ts';
+import { requireDisk } from '../testbed/resources.ts';
 import { findProgram } from './peers/servers.ts';
 import { requireDefaultScheduling } from './report/machine.ts';
-import { requireDisk } from './resources.ts';
 import { TABLE } from './table/rows.ts';
 
 const FREE_GB = 10;

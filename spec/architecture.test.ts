@@ -173,18 +173,29 @@ test('other parts load gRPC only with a dynamic import', (t) => {
   );
 });
 
-test('src imports nothing from bench, spec or scripts', (t) => {
-  const offenders = sources.flatMap(({ path, imports }) =>
-    imports
-      .filter((name) => /^\.\.\/(bench|spec|scripts)\//.test(join(dirname(path), name)))
-      .map((name) => `${path} imports ${name}`),
+test('the tests and the benchmarks share code only through testbed, which src does not use', (t) => {
+  const forbidden = {
+    src: ['bench', 'scripts', 'spec', 'testbed'],
+    testbed: ['bench', 'spec'],
+    bench: ['spec'],
+    spec: ['bench'],
+  };
+  const offenders = Object.entries(forbidden).flatMap(([folder, others]) =>
+    sourcesIn(`../${folder}`)
+      // These are the tests of the benchmarks' own code.
+      .filter(({ path }) => !path.startsWith('../spec/bench/'))
+      .flatMap(({ path, imports }) =>
+        imports
+          .filter((name) => others.some((other) => resolved(path, name).startsWith(`../${other}/`)))
+          .map((name) => `${path} imports ${name}`),
+      ),
   );
   t.deepEqual(offenders, []);
 });
 
 test('no files import each other in a cycle, not even for types', (t) => {
   const imported = new Map(
-    [...layered, ...sourcesIn('../bench')].map(({ path, imports }) => [
+    [...layered, ...sourcesIn('../bench'), ...sourcesIn('../testbed')].map(({ path, imports }) => [
       path,
       imports.filter((name) => name.startsWith('.')).map((name) => resolved(path, name)),
     ]),

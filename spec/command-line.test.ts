@@ -1,6 +1,6 @@
 import test from 'ava';
 import { InvalidArgumentError } from 'commander';
-import { integer, named, number } from './command-line.ts';
+import { integer, named, number } from '../testbed/command-line.ts';
 
 test('number() accepts values within its bounds and explains any other input', (t) => {
   t.deepEqual(['0.5', '1', '2'].map(number(0.5, 2)), [0.5, 1, 2]);

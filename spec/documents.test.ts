@@ -73,7 +73,7 @@ const CITED_HEADINGS = /(?:(?:[\s*,\d]|and|from|to)+"[^"\n]+")*/;
 
 test('every section that is cited from the protocol or the state machine is on that page', (t) => {
   const citation = new RegExp(`${RULES.source}(?:#([\\w-]+)|(${CITED_HEADINGS.source}))`, 'g');
-  const sources = ['src', 'spec'].flatMap((directory) =>
+  const sources = ['src', 'spec', 'testbed'].flatMap((directory) =>
     ['.ts', '.tla', '.md'].flatMap((extension) => files(directory, extension)),
   );
   const missing = sources.flatMap((source) =>
@@ -114,7 +114,7 @@ test('the index links to every page', (t) => {
 test('every file and function that the docs mention exists', (t) => {
   for (const document of documents) {
     for (const [, path = '', functions = ''] of read(document).matchAll(
-      /`((?:src|spec|bench|scripts)\/[\w./-]+)`((?: `#?\w+`,?)*)/g,
+      /`((?:src|spec|testbed|bench|scripts)\/[\w./-]+)`((?: `#?\w+`,?)*)/g,
     )) {
       t.true(existsSync(join(root, path)), `${document}: ${path}`);
       for (const [, name = ''] of functions.matchAll(/`(#?\w+)`/g)) {

@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../src/counter/policy/file.ts';
-import { LAUNCHER } from './built.ts';
+import { LAUNCHER } from '../testbed/built.ts';
+import { eventually, freePorts, ProcessCluster } from '../testbed/cluster/processes.ts';
 import { PYTHON, PYTHON_SETUP } from './client/toolchains.ts';
-import { eventually, freePorts, ProcessCluster } from './cluster/processes.ts';
 import { temporaryDirectory } from './consensus/store/temporary.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
 import { needing, programs } from './needs.ts';
@@ -54,7 +54,7 @@ function start(t: ExecutionContext, command: string, args: readonly string[], cw
 async function startShell(t: ExecutionContext, script: string, directory?: string) {
   const clone = directory ?? (await temporaryDirectory(t));
   await mkdir(join(clone, 'bin'));
-  const patient = `--import '${import.meta.resolve('./cluster/patient.ts')}'`;
+  const patient = `--import '${import.meta.resolve('../testbed/cluster/patient.ts')}'`;
   const launcher = `#!/bin/sh\nexec '${process.execPath}' ${patient} '${LAUNCHER}' "$@"\n`;
   await writeFile(join(clone, 'bin/quorate'), launcher, { mode: 0o755 });
   return start(t, 'sh', ['-euc', script], clone);

@@ -12,12 +12,12 @@ import { componentsIn } from '../scripts/sbom.ts';
 import { runtimeOf } from '../src/app/server/installation.ts';
 import { startChild } from '../src/app/server/parent.ts';
 import { BUILD } from '../src/base/observe/build.ts';
+import { bundle, hasArtifact } from '../testbed/built.ts';
+import { freePorts, grpcFlags, NodeProcess } from '../testbed/cluster/processes.ts';
+import { GrpcClient, hit } from '../testbed/grpc-client.ts';
 import { connectRaw } from './base/net/raw-client.ts';
-import { bundle, hasArtifact } from './built.ts';
-import { freePorts, grpcFlags, NodeProcess } from './cluster/processes.ts';
 import { needing } from './needs.ts';
 import { OLD_NODE, testOldNodeError, withOldNode } from './old-node.ts';
-import { GrpcClient, hit } from './protocols/grpc/client.ts';
 import { command } from './protocols/resp/harness.ts';
 
 const execute = promisify(execFile);

@@ -33,7 +33,7 @@ export function shareOfCheckout(root: string): number {
     if (status === 0) return shareOf(stdout.trim());
   }
   const digest = createHash('sha256');
-  for (const file of globSync('{clients/js/src,spec,src}/**/*.ts', { cwd: root }).sort())
+  for (const file of globSync('{clients/js/src,spec,src,testbed}/**/*.ts', { cwd: root }).sort())
     digest.update(readFileSync(join(root, file)));
   return shareOf(digest.digest('hex'));
 }

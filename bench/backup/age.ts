@@ -1,9 +1,9 @@
 /** How old the backups of a large store get under a steady load on new names, from its first full file on. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { cpuOf } from '../../testbed/process-stats.ts';
 import { type Settings, START_SECONDS, Violated, withQuorate } from '../benches/bench.ts';
 import { formatCounters, KeySpace } from '../load/key-space.ts';
 import { openLoop } from '../load/open-loop.ts';
-import { cpuOf } from '../load/process-stats.ts';
 import { caughtUp, type RunningQuorate } from '../load/quorate.ts';
 import type { Report } from '../report/report.ts';
 import { backupFlags, MINUTE, metricOfEach, type Part, withDirectory, writes } from './part.ts';

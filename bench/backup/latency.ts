@@ -1,9 +1,10 @@
 /** The p99 of an open loop, with and without backups to a directory. */
+
+import { cpuOf } from '../../testbed/process-stats.ts';
 import { type Settings, START_SECONDS, Violated, withQuorate } from '../benches/bench.ts';
 import { KeySpace } from '../load/key-space.ts';
 import { type Measured, merge, p99, ratioOf, serverCpu } from '../load/measured.ts';
 import { openLoop } from '../load/open-loop.ts';
-import { cpuOf } from '../load/process-stats.ts';
 import { backupFlags, MINUTE, metricOfEach, type Part, withDirectory, writes } from './part.ts';
 
 const COUNTERS = 10_000;

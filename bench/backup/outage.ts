@@ -1,10 +1,10 @@
 /** Small nodes under a saturating load: whether they keep up with their files, and survive an outage of the bucket. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { S3Server } from '../../spec/service/backup/bucket.ts';
+import type { S3Server } from '../../testbed/bucket.ts';
+import { anonymousOf, cpuOf } from '../../testbed/process-stats.ts';
 import { type Settings, SHORT_RETENTION, START_SECONDS, Violated, withQuorate } from '../benches/bench.ts';
 import { closedLoopDuring, meanwhile } from '../load/closed-loop.ts';
 import { CLIENTS, KeySpace } from '../load/key-space.ts';
-import { anonymousOf, cpuOf } from '../load/process-stats.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
 import type { Report } from '../report/report.ts';
 import { formatLimits, withCgroups } from '../tail/cgroups.ts';

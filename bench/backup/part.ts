@@ -3,13 +3,13 @@ import { randomUUID } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hasSeaweedFs, S3Server } from '../../spec/service/backup/bucket.ts';
+import { hasSeaweedFs, S3Server } from '../../testbed/bucket.ts';
+import { metricsAt } from '../../testbed/cluster/metrics.ts';
+import { withResource } from '../../testbed/resources.ts';
 import type { Bench } from '../benches/bench.ts';
 import { type KeySpace, KeySpaceLoad } from '../load/key-space.ts';
-import { metricsAt } from '../load/metrics.ts';
 import { type RunningQuorate, succeed } from '../load/quorate.ts';
 import { keyHeader } from '../load/requests.ts';
-import { withResource } from '../resources.ts';
 
 export type Part = Pick<Bench, 'duration' | 'run'>;
 

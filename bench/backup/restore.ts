@@ -2,20 +2,20 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
-import { commandOf, ProcessCluster } from '../../spec/cluster/processes.ts';
 import { compareNames } from '../../src/consensus/register/name-order.ts';
 import { pathOf } from '../../src/service/backup/archive/archive.ts';
 import { openArchive } from '../../src/service/backup/archive/open.ts';
 import { writeBackup } from '../../src/service/backup/file.ts';
 import { type BackupRecord, CounterRecord, EntryRecord } from '../../src/service/backup/records.ts';
+import { commandOf, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { peakRssOf } from '../../testbed/process-stats.ts';
+import { withResource } from '../../testbed/resources.ts';
 import { START_SECONDS, Violated, withQuorate } from '../benches/bench.ts';
 import { THIS_CODE } from '../load/code.ts';
 import { KeySpace } from '../load/key-space.ts';
-import { peakRssOf } from '../load/process-stats.ts';
 import { localSum } from '../load/quorate.ts';
 import { withPolicies } from '../load/requests.ts';
 import { run } from '../peers/servers.ts';
-import { withResource } from '../resources.ts';
 import { POLICY } from '../tail/policy.ts';
 import { BUCKET, CUSTOMERS, MB, MINUTE, type Part, withBucket, withDirectory, writes } from './part.ts';
 

@@ -1,8 +1,9 @@
 /** The size of an incremental file, in a store whose other rows don't change. */
+
+import { cpuOf } from '../../testbed/process-stats.ts';
 import { START_SECONDS, Violated, withQuorate } from '../benches/bench.ts';
 import { KeySpace } from '../load/key-space.ts';
 import { openLoop } from '../load/open-loop.ts';
-import { cpuOf } from '../load/process-stats.ts';
 import { withPolicies } from '../load/requests.ts';
 import { POLICY } from '../tail/policy.ts';
 import {

@@ -2,12 +2,12 @@ import { chmod, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/base/observe/explain.ts';
+import { NodeProcess } from '../../testbed/cluster/processes.ts';
+import { isStopping, NotStarted, requireDisk, withResource } from '../../testbed/resources.ts';
 import { type QuorateOptions, RunningQuorate } from '../load/quorate.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
 import type { Report } from '../report/report.ts';
-import { isStopping, NotStarted, requireDisk, withResource } from '../resources.ts';
 import type { Limits } from '../tail/cgroups.ts';
 
 export interface Settings extends Limits {

@@ -1,9 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
+import { eventually, type NodeProcess } from '../../testbed/cluster/processes.ts';
+import { anonymousOf, cpuOf, diskOf } from '../../testbed/process-stats.ts';
 import { closedLoopDuring, meanwhile } from '../load/closed-loop.ts';
 import { CLIENTS, formatCounters, increments, KeySpace, PIPELINE } from '../load/key-space.ts';
 import { perCommand, perSecond } from '../load/measured.ts';
-import { anonymousOf, cpuOf, diskOf } from '../load/process-stats.ts';
 import { caughtUp, localSum, QuorateClient, type RunningQuorate } from '../load/quorate.ts';
 import { WrongSum } from '../load/sums.ts';
 import type { Report, Unfinished } from '../report/report.ts';

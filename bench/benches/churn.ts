@@ -1,17 +1,17 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/base/observe/explain.ts';
+import { metricsAt } from '../../testbed/cluster/metrics.ts';
+import type { NodeProcess } from '../../testbed/cluster/processes.ts';
+import { growthOf } from '../../testbed/growth.ts';
+import { anonymousOf, cpuOf, descriptorsOf, diskOf } from '../../testbed/process-stats.ts';
 import { closedLoop } from '../load/closed-loop.ts';
 import { CLIENTS, KeySpace, PIPELINE } from '../load/key-space.ts';
 import { type Measured, merge, perCommand, perSecond, type Worker } from '../load/measured.ts';
-import { metricsAt } from '../load/metrics.ts';
-import { anonymousOf, cpuOf, descriptorsOf, diskOf } from '../load/process-stats.ts';
 import { caughtUp, localSum, QuorateClient, type RunningQuorate } from '../load/quorate.ts';
 import { type Address, RespClient } from '../peers/resp.ts';
 import type { LineOf } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
-import { growthOf } from '../soak/growth.ts';
 import { type Bench, type Settings, SHORT_RETENTION, Violated, withQuorate } from './bench.ts';
 import { eventsOf } from './soak.ts';
 

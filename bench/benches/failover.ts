@@ -1,18 +1,18 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { missing } from '../../spec/harness/network.ts';
 import { LoadClient } from '../../src/app/cli/load-client.ts';
+import { leaderAmong } from '../../testbed/cluster/metrics.ts';
+import { missing } from '../../testbed/network/network.ts';
+import { withResource } from '../../testbed/resources.ts';
 import { meanwhile } from '../load/closed-loop.ts';
 import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { type Gap, Gaps, sorted } from '../load/gaps.ts';
-import { leaderAmong } from '../load/metrics.ts';
 import { PartitionedCluster } from '../load/partitioned.ts';
 import { QuorateClient, type RunningQuorate } from '../load/quorate.ts';
 import { keyHeader } from '../load/requests.ts';
 import { Sums } from '../load/sums.ts';
 import type { PeerClient } from '../peers/peer.ts';
 import type { Report, Unfinished } from '../report/report.ts';
-import { withResource } from '../resources.ts';
 import { type Bench, type Settings, START_SECONDS, withQuorate } from './bench.ts';
 
 /** Each counter has one client. */

@@ -1,10 +1,10 @@
-import { commandOf, configOf, eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
+import { ELECT } from '../../testbed/cluster/metrics.ts';
+import { commandOf, configOf, eventually, type NodeProcess } from '../../testbed/cluster/processes.ts';
+import { anonymousOf, cpuOf } from '../../testbed/process-stats.ts';
 import { closedLoop, closedLoopDuring } from '../load/closed-loop.ts';
 import { THIS_CODE } from '../load/code.ts';
 import { CLIENTS, formatCounters, increments, KeySpace, type KeySpaceLoad } from '../load/key-space.ts';
 import { type Measured, merge, perSecond } from '../load/measured.ts';
-import { ELECT } from '../load/metrics.ts';
-import { anonymousOf, cpuOf } from '../load/process-stats.ts';
 import { caughtUp, localSum, type RunningQuorate } from '../load/quorate.ts';
 import { run } from '../peers/servers.ts';
 import type { Report } from '../report/report.ts';

@@ -2,13 +2,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Quorate } from '../../clients/js/src/quorate.ts';
 import { LoadClient, type LoadResponse } from '../../src/app/cli/load-client.ts';
+import { cpuOf } from '../../testbed/process-stats.ts';
 import { closedLoop, meanwhile } from '../load/closed-loop.ts';
 import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { GatewayPool, Tally, TIMEOUT_MS } from '../load/gateway-pool.ts';
 import { Durations } from '../load/histogram.ts';
 import { type Measured, perSecond } from '../load/measured.ts';
 import { preciseMetronome } from '../load/metronome.ts';
-import { cpuOf } from '../load/process-stats.ts';
 import { caughtUp, type RunningQuorate, succeed } from '../load/quorate.ts';
 import { LIMIT, MAX } from '../load/requests.ts';
 import type { Report } from '../report/report.ts';

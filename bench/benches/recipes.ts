@@ -1,10 +1,10 @@
 /** What end users see through the recipes of docs/gateways.md while one node is bad. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { isInstalled, type Scope } from '../../spec/cluster/proxies.ts';
-import { FAULTS, type Fault, pickVictim, type Role, startCluster } from '../../spec/gateways/faults.ts';
-import { GATEWAYS, LIMIT, type RunningGateway, startGateway } from '../../spec/gateways/recipes.ts';
+import { FAULTS, type Fault, pickVictim, type Role, startCluster } from '../../testbed/gateways/faults.ts';
+import { isInstalled, type Scope } from '../../testbed/gateways/proxies.ts';
+import { GATEWAYS, LIMIT, type RunningGateway, startGateway } from '../../testbed/gateways/recipes.ts';
+import { withResource } from '../../testbed/resources.ts';
 import type { Report } from '../report/report.ts';
-import { withResource } from '../resources.ts';
 import type { Bench, Settings } from './bench.ts';
 
 /** Far above the normal latency, and below the timeouts of the recipes. */

@@ -1,4 +1,4 @@
-import { damageCounter } from '../../spec/consensus/store/damaging.ts';
+import { damageCounter } from '../../testbed/cluster/damaging.ts';
 import { formatCounters, KeySpace } from '../load/key-space.ts';
 import { caughtUp, localSum } from '../load/quorate.ts';
 import { type Bench, Violated, withQuorate } from './bench.ts';

@@ -1,6 +1,8 @@
 import { join } from 'node:path';
 import { explain } from '../../src/base/observe/explain.ts';
 import { DATA_FILE } from '../../src/consensus/store/lmdb-store.ts';
+import { PolicyFile } from '../../testbed/cluster/policy-file.ts';
+import { isStopping } from '../../testbed/resources.ts';
 import { otherCode, THIS_CODE } from '../load/code.ts';
 import { CLIENTS, formatCounters, KeySpace } from '../load/key-space.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
@@ -9,8 +11,6 @@ import { withQuickAcks } from '../peers/quick-acks.ts';
 import { durableValkey, WAITS } from '../peers/redis.ts';
 import { RespClient } from '../peers/resp.ts';
 import type { Report } from '../report/report.ts';
-import { isStopping } from '../resources.ts';
-import { PolicyFile } from '../soak/policy-file.ts';
 import { type Cgroup, formatLimits, type Limits, requireCgroups, withCgroups } from '../tail/cgroups.ts';
 import { withEviction } from '../tail/evict.ts';
 import { measure, restart, type Subject } from '../tail/measure.ts';

@@ -1,7 +1,7 @@
+import { cpuOf } from '../../testbed/process-stats.ts';
 import { KeySpace, KeySpaceLoad } from '../load/key-space.ts';
 import { type Measured, merge, p99 } from '../load/measured.ts';
 import { openLoop } from '../load/open-loop.ts';
-import { cpuOf } from '../load/process-stats.ts';
 import { type RunningQuorate, succeed } from '../load/quorate.ts';
 import { forEach, LIMIT, sendBatch, withPolicies } from '../load/requests.ts';
 import type { Report } from '../report/report.ts';

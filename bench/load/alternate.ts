@@ -1,6 +1,6 @@
+import { cpuOf } from '../../testbed/process-stats.ts';
 import type { Progress } from '../report/progress.ts';
 import { type LoadTime, type Measured, type Merged, merge, type Worker } from './measured.ts';
-import { cpuOf } from './process-stats.ts';
 
 export interface Load {
   measure(time: LoadTime): Promise<Measured>;

@@ -4,8 +4,8 @@ import * as fs from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, join, relative, resolve } from 'node:path';
-import { checkOut, hasCommit } from '../../spec/check-out.ts';
-import { NodeProcess } from '../../spec/cluster/processes.ts';
+import { checkOut, hasCommit } from '../../testbed/check-out.ts';
+import { NodeProcess } from '../../testbed/cluster/processes.ts';
 
 /** A version of Quorate. */
 export interface Code {

@@ -1,7 +1,7 @@
 /** Puts servers on loopback at a distance from each other. It needs neither root nor the kernel's netem. */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { freePorts } from '../../spec/cluster/processes.ts';
+import { freePorts } from '../../testbed/cluster/processes.ts';
 
 /** TCP proxies that delay each direction by half a round trip. They run in the load generator, so they suit only moderate rates. */
 export class Distance {

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { SeededRandom } from '../../spec/history/random.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import type { PeerClient, RunningPeer, SummingPeer } from '../peers/peer.ts';
 import type { Load } from './alternate.ts';
 import { closedLoop } from './closed-loop.ts';

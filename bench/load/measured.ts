@@ -1,5 +1,5 @@
+import type { Cpu } from '../../testbed/process-stats.ts';
 import { Durations } from './histogram.ts';
-import type { Cpu } from './process-stats.ts';
 
 /** Performs one operation for one client. */
 export type Worker = () => Promise<unknown>;

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { commandOf, eventually } from '../../spec/cluster/processes.ts';
-import { Network } from '../../spec/harness/network.ts';
+import { commandOf, eventually } from '../../testbed/cluster/processes.ts';
+import { Network } from '../../testbed/network/network.ts';
 
 const PORT = 7777;
 

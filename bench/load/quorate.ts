@@ -1,10 +1,10 @@
-import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
 import { LoadClient, type LoadResponse } from '../../src/app/cli/load-client.ts';
+import { leaderAmong } from '../../testbed/cluster/metrics.ts';
+import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import type { Tokens } from '../../testbed/cluster/tokens.ts';
 import type { PeerClient, SummingPeer } from '../peers/peer.ts';
 import { type Address, openCounting, type RunningResp } from '../peers/resp.ts';
 import { Distance } from './distance.ts';
-import { leaderAmong } from './metrics.ts';
-import type { Tokens } from './tokens.ts';
 
 export type Durability = 'disk' | 'process';
 

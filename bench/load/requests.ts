@@ -1,8 +1,8 @@
 /** What several benchmarks send to a cluster. */
 import { RedisStore } from 'rate-limit-redis';
 import type { LoadClient, LoadResponse } from '../../src/app/cli/load-client.ts';
+import { PolicyFile } from '../../testbed/cluster/policy-file.ts';
 import { type Address, RespClient } from '../peers/resp.ts';
-import { PolicyFile } from '../soak/policy-file.ts';
 import type { RunningQuorate } from './quorate.ts';
 
 /** A bound and a limit that are never reached. */

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { chown, readdir, readFile, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import postgres from 'postgres';
-import { freePorts } from '../../spec/cluster/processes.ts';
+import { freePorts } from '../../testbed/cluster/processes.ts';
 import { Distance } from '../load/distance.ts';
 import type { Peer, PeerClient, SummingPeer } from './peer.ts';
 import { findProgram, run, Servers, type SpawnOptions, startOrStop, versionOf } from './servers.ts';

@@ -1,6 +1,6 @@
 import { closeSync, openSync } from 'node:fs';
+import { NotStarted } from '../../testbed/resources.ts';
 import { loadLibc } from '../load/libc.ts';
-import { NotStarted } from '../resources.ts';
 import { run } from './servers.ts';
 
 const CLONE_NEWNET = 0x4000_0000;

@@ -1,6 +1,6 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../spec/cluster/processes.ts';
+import { freePorts } from '../../testbed/cluster/processes.ts';
 import type { Peer } from './peer.ts';
 import { type Address, openCounting, RespClient, type RunningResp } from './resp.ts';
 import { findProgram, Servers, startOrStop, versionOf } from './servers.ts';

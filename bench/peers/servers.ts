@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { access, constants, open, readFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
-import { eventually } from '../../spec/cluster/processes.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
 import type { Version } from './peer.ts';
 
 const TIMEOUT_MS = 60_000;

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { cpus, release, tmpdir, totalmem, type } from 'node:os';
 import { promisify } from 'node:util';
-import { POLICY, statOf } from '../load/process-stats.ts';
+import { POLICY, statOf } from '../../testbed/process-stats.ts';
 
 export interface Machine {
   readonly kernel: string;

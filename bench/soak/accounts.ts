@@ -4,9 +4,9 @@
  */
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
-import { SeededRandom } from '../../spec/history/random.ts';
 import { MAX_HISTORY } from '../../src/base/limits.ts';
+import { eventually, type NodeProcess } from '../../testbed/cluster/processes.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { keyHeader } from '../load/requests.ts';
 import { ACCEPT_JSON, type FailoverClient } from './client.ts';
 import { type Grant, Ledger, type Lines, PLANS, type Plan, periodOf, type Unit } from './ledger.ts';

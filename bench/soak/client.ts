@@ -1,8 +1,8 @@
 /** A realistic client: it fails over to another node, and resends a request whose outcome is unknown only if that is safe. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeProcess } from '../../spec/cluster/processes.ts';
-import { SeededRandom } from '../../spec/history/random.ts';
 import { LoadClient, type LoadResponse } from '../../src/app/cli/load-client.ts';
+import type { NodeProcess } from '../../testbed/cluster/processes.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import type { PeerClient } from '../peers/peer.ts';
 
 /** A client reconnects to a random node after this many requests. */

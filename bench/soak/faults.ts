@@ -1,8 +1,8 @@
 /** The faults that a soak injects, one at a time. Each leaves all nodes healthy again. */
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually, type NodeProcess, type ProcessCluster } from '../../spec/cluster/processes.ts';
-import { type Certificates, operate } from './certificates.ts';
+import { type Certificates, operate } from '../../testbed/cluster/certificates.ts';
+import { eventually, type NodeProcess, type ProcessCluster } from '../../testbed/cluster/processes.ts';
 import type { Plans } from './plans.ts';
 
 /** How long each fault lasts, in milliseconds. */

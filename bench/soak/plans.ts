@@ -1,13 +1,13 @@
 /** Customers who stay near their limits while their plans and the policy file change. Each decision is checked. */
 import { randomUUID } from 'node:crypto';
-import type { NodeProcess } from '../../spec/cluster/processes.ts';
-import { SeededRandom } from '../../spec/history/random.ts';
 import { MAX_HISTORY } from '../../src/base/limits.ts';
+import type { PolicyFile } from '../../testbed/cluster/policy-file.ts';
+import type { NodeProcess } from '../../testbed/cluster/processes.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { keyHeader } from '../load/requests.ts';
 import { Accounts } from './accounts.ts';
 import { ACCEPT_JSON, type FailoverClient } from './client.ts';
 import type { Unit } from './ledger.ts';
-import type { PolicyFile } from './policy-file.ts';
 import { Pool, TTL } from './pool.ts';
 
 /** This window starts before the run and outlasts it, so its usage is the counter's value. */

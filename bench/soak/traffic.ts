@@ -1,6 +1,6 @@
 /** A soak's load: operations at a constant rate, no matter what happens to the nodes. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeProcess } from '../../spec/cluster/processes.ts';
+import type { NodeProcess } from '../../testbed/cluster/processes.ts';
 import { Durations } from '../load/histogram.ts';
 import { type AvailableNodes, FailoverClient } from './client.ts';
 import type { Workload } from './workload.ts';

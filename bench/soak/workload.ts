@@ -1,7 +1,7 @@
 /** The operations of a soak, and the state that they must leave behind. */
 import { randomUUID } from 'node:crypto';
-import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
-import { SeededRandom } from '../../spec/history/random.ts';
+import { eventually, type NodeProcess } from '../../testbed/cluster/processes.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { localSum } from '../load/quorate.ts';
 import { keyHeader, MAX } from '../load/requests.ts';
 import { ACCEPT_JSON, type FailoverClient, type Send, UnknownOutcome } from './client.ts';

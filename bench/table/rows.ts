@@ -3,8 +3,8 @@
  * counters. To measure something new, add a row: row.ts describes its fields.
  */
 import { randomUUID } from 'node:crypto';
-import { uuidAt } from '../../spec/counter/uuids.ts';
 import type { LoadClient } from '../../src/app/cli/load-client.ts';
+import { uuidAt } from '../../testbed/uuids.ts';
 import { formatCounters, type KeySpaceSize, PIPELINE } from '../load/key-space.ts';
 import { keyHeader, LIMIT, MAX, sendBatch } from '../load/requests.ts';
 import { billingPostgresql, postgresql } from '../peers/postgresql.ts';

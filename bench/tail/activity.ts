@@ -1,9 +1,9 @@
 /** What the nodes of a cluster have done, from sources that every release has. */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ProcessCluster } from '../../spec/cluster/processes.ts';
-import { metricsAt } from '../load/metrics.ts';
-import { readBy, writtenInBackground } from '../load/process-stats.ts';
+import { metricsAt } from '../../testbed/cluster/metrics.ts';
+import type { ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { readBy, writtenInBackground } from '../../testbed/process-stats.ts';
 
 /** Sums over the nodes, except for `terms`. */
 export type Activity = Record<'flushes' | 'terms' | 'checkpoints' | 'writtenBytes' | 'readBytes', number>;

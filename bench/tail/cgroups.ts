@@ -1,9 +1,9 @@
 /** Limits each server's CPU and memory as a container runtime does, with cgroup v1 or v2. */
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { eventually } from '../../spec/cluster/processes.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
+import { withResource } from '../../testbed/resources.ts';
 import { run } from '../peers/servers.ts';
-import { withResource } from '../resources.ts';
 
 export interface Limits {
   /** Cores per node. */

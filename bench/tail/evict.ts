@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { fstatSync, openSync, readFileSync, realpathSync } from 'node:fs';
 import { parentPort, Worker, workerData } from 'node:worker_threads';
+import { withResource } from '../../testbed/resources.ts';
 import { loadLibc } from '../load/libc.ts';
-import { withResource } from '../resources.ts';
 
 const [MADV_PAGEOUT, POSIX_FADV_DONTNEED] = [21, 4];
 /** One call covers less than 2 GiB, and holds the lock of the node's address space, so it should be short. */

@@ -1,11 +1,11 @@
 /** Measures, reports and verifies one row of `tail`. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ProcessCluster } from '../../spec/cluster/processes.ts';
-import { SeededRandom } from '../../spec/history/random.ts';
+import type { ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { anonymousOf, cpuOf, peakRssOf, stolenSeconds } from '../../testbed/process-stats.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { type Settings, Violated } from '../benches/bench.ts';
 import { type KeySpace, PIPELINE } from '../load/key-space.ts';
 import { Meter } from '../load/measured.ts';
-import { anonymousOf, cpuOf, peakRssOf, stolenSeconds } from '../load/process-stats.ts';
 import { caughtUp, localSum, type RunningQuorate } from '../load/quorate.ts';
 import { WrongSum } from '../load/sums.ts';
 import { type Address, encode, type RunningResp } from '../peers/resp.ts';

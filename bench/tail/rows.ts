@@ -1,8 +1,8 @@
 /** The rows of `tail`. */
 import { randomUUID } from 'node:crypto';
 import { InvalidArgumentError } from 'commander';
-import { integer, number } from '../../spec/command-line.ts';
-import type { SeededRandom } from '../../spec/history/random.ts';
+import { integer, number } from '../../testbed/command-line.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import { CLIENTS, type KeySpaceSize } from '../load/key-space.ts';
 import { encode } from '../peers/resp.ts';
 import { RAMP } from './generator.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { eventually } from '../../spec/cluster/processes.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
 import { execute, root } from './runtime.ts';
 
 /** The daily limit of the policy `example` in both deployments. */

@@ -4,7 +4,7 @@ import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { S3Server } from '../../spec/service/backup/bucket.ts';
+import { S3Server } from '../../testbed/bucket.ts';
 import {
   backedUp,
   checkLimit,

@@ -19,7 +19,7 @@ import http from 'node:http';
 import https from 'node:https';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually } from '../../spec/cluster/processes.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
 import { execute, Runtime } from './runtime.ts';
 
 const API = 'http://127.0.0.1:8001';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { S3Server } from '../../spec/service/backup/bucket.ts';
+import { S3Server } from '../../testbed/bucket.ts';
 import {
   backedUp,
   checkLimit,

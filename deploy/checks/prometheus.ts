@@ -8,7 +8,7 @@ import { openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { eventually, type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import dashboard from '../prometheus/grafana.json' with { type: 'json' };
 
 const files = join(import.meta.dirname, '../prometheus');

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually } from '../../spec/cluster/processes.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
 import { api, kubectl, type Pod, startControlPlane } from './kubelet.ts';
 import { root } from './runtime.ts';
 

@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { eventually, freePorts, NodeProcess } from '../cluster/processes.ts';
+import { eventually, freePorts, NodeProcess } from '../../testbed/cluster/processes.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { npm } from '../npm.ts';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { growthOf } from '../../bench/soak/growth.ts';
-import { SeededRandom } from '../../spec/history/random.ts';
+import { growthOf } from '../../testbed/growth.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 
 const HOUR = 3_600;
 

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { heapOf, withHeapProbe } from '../../bench/load/heap.ts';
-import { type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { heapOf, withHeapProbe } from '../../testbed/cluster/heap.ts';
+import { type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 
 const MB = 1e6;
 

@@ -5,9 +5,9 @@ import { closedLoop, meanwhile } from '../../bench/load/closed-loop.ts';
 import { Gaps } from '../../bench/load/gaps.ts';
 import { Durations } from '../../bench/load/histogram.ts';
 import { type LoadTime, merge, perSecond, ratioOf } from '../../bench/load/measured.ts';
-import { anonymousOf, cpuOf, peakRssOf, rssOf, writtenBy } from '../../bench/load/process-stats.ts';
 import { Progress } from '../../bench/report/progress.ts';
-import { NotStarted, requireDisk, withResource } from '../../bench/resources.ts';
+import { anonymousOf, cpuOf, peakRssOf, rssOf, writtenBy } from '../../testbed/process-stats.ts';
+import { NotStarted, requireDisk, withResource } from '../../testbed/resources.ts';
 
 const cpu = () => ({ servers: 0, generator: 0 });
 

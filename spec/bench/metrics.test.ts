@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { leaderAmong } from '../../bench/load/metrics.ts';
+import { leaderAmong } from '../../testbed/cluster/metrics.ts';
 
 /** Serves each page once, and the last one from then on. */
 async function serve(t: ExecutionContext, ...pages: string[]): Promise<string> {

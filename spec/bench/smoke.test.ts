@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { parseResults } from '../../bench/report/line.ts';
 import { requireDefaultScheduling } from '../../bench/report/machine.ts';
-import { requireDisk } from '../../bench/resources.ts';
+import { requireDisk } from '../../testbed/resources.ts';
 import { slowTest } from '../extent.ts';
 import { needing } from '../needs.ts';
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { OutOfBounds, Quorate } from '../../clients/js/src/quorate.ts';
-import { eventually, NodeProcess, ProcessCluster, toleratePauses } from '../cluster/processes.ts';
+import { eventually, NodeProcess, ProcessCluster, toleratePauses } from '../../testbed/cluster/processes.ts';
 import { blocksOf } from '../markdown.ts';
 import { EXAMPLES } from './job.ts';
 

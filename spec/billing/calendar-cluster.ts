@@ -2,7 +2,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { travelTo, useClock } from './settable-clock.ts';
 
 export type Row = Readonly<Record<'name' | 'plan' | 'unit' | 'start' | 'end' | 'used', string>> & {

@@ -5,9 +5,9 @@ import { Agent, type IncomingHttpHeaders, type IncomingMessage, request } from '
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually } from '../cluster/processes.ts';
-import type { SeededRandom } from '../history/random.ts';
-import { GrpcClient, hit } from '../protocols/grpc/client.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
+import { GrpcClient, hit } from '../../testbed/grpc-client.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import type { Site, SiteNode } from './site.ts';
 import { type Customer, LIMITS, type Listed, type PlanName, type Write } from './verdict.ts';
 

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../clients/js/src/quorate.ts';
 import { parsePolicies } from '../../src/counter/policy/file.ts';
-import { quorate } from '../app/cli/quorate.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { ask, serve } from '../protocols/http/harness.ts';
 
 const POLICIES = parsePolicies(`policies:

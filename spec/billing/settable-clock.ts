@@ -1,5 +1,5 @@
 import { writeFile } from 'node:fs/promises';
-import { eventually, NodeProcess } from '../cluster/processes.ts';
+import { eventually, NodeProcess } from '../../testbed/cluster/processes.ts';
 
 const PRELOAD = new URL('../../examples/saas/clock.mjs', import.meta.url).href;
 

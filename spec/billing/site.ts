@@ -1,8 +1,8 @@
 /** Three real nodes in their own network namespaces, with one settable clock. */
 import { statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually, NodeProcess } from '../cluster/processes.ts';
-import { Network } from '../harness/network.ts';
+import { eventually, NodeProcess } from '../../testbed/cluster/processes.ts';
+import { Network } from '../../testbed/network/network.ts';
 import { EXAMPLES } from './job.ts';
 import { LIMITS, OTHER_FIELDS, type PlanName } from './verdict.ts';
 

@@ -2,8 +2,8 @@
 import { setTimeout as stall } from 'node:timers/promises';
 import test from 'ava';
 import { NotCounted, Quorate } from '../../clients/js/src/quorate.ts';
-import { quorate } from '../app/cli/quorate.ts';
-import { eventually, type NodeProcess } from '../cluster/processes.ts';
+import { eventually, type NodeProcess } from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { CalendarCluster } from './calendar-cluster.ts';
 
 const POLICIES = `policies:

@@ -1,7 +1,7 @@
 /** What support does to customers during two months, and what that leaves on their invoices. */
 import test from 'ava';
-import { quorate } from '../app/cli/quorate.ts';
-import type { NodeProcess } from '../cluster/processes.ts';
+import type { NodeProcess } from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
 import { CalendarCluster } from './calendar-cluster.ts';
 

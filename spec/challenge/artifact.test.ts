@@ -18,7 +18,7 @@ import { unpackTar } from 'modern-tar';
 import { glibcVersion, isRecentGlibc } from '../../scripts/native.ts';
 import { componentsIn } from '../../scripts/sbom.ts';
 import { STAMP_DIRECTORY } from '../../src/app/cli/challenge/data-directory.ts';
-import { artifact, bundle, hasArtifact } from '../built.ts';
+import { artifact, bundle, hasArtifact } from '../../testbed/built.ts';
 import { slow } from '../extent.ts';
 import { needing, unless } from '../needs.ts';
 import { command } from '../protocols/resp/harness.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { eventually } from '../cluster/processes.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
 import type { AgentRequest, AgentResponse } from './agent.ts';
 
 export type Environment = Readonly<Record<string, string>>;

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { ProcessCluster } from '../cluster/processes.ts';
+import { ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { slowTest } from '../extent.ts';
 import { runRound } from './checker/round.ts';
 

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { OutOfBounds, Quorate, Unknown } from '../../clients/js/src/quorate.ts';
-import { eventually, ProcessCluster } from '../cluster/processes.ts';
+import { eventually, ProcessCluster } from '../../testbed/cluster/processes.ts';
 
 const CALLERS = 40;
 const CALLS_EACH = 25;

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { HoldEnded, OutOfBounds, Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
-import { ProcessCluster } from '../cluster/processes.ts';
+import { ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { uuidAt } from '../../testbed/uuids.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
-import { uuidAt } from '../counter/uuids.ts';
 
 const directory = await createDirectory();
 const file = join(directory, 'policies.yaml');

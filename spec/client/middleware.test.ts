@@ -21,7 +21,7 @@ import {
   type QuorateOptions,
   type Rejection,
 } from '../../clients/js/src/quorate.ts';
-import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
 import { overloaded } from './scripted.ts';
 

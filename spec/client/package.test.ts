@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { setDefaultCACertificates } from 'node:tls';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { quorate } from '../app/cli/quorate.ts';
-import { ProcessCluster } from '../cluster/processes.ts';
+import { ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { blocksOf } from '../markdown.ts';
 import { FakeCluster } from './fake-cluster.ts';
 

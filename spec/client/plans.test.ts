@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { NoPlan, NotCounted, OutOfBounds, Quorate } from '../../clients/js/src/quorate.ts';
-import { quorate as cli } from '../app/cli/quorate.ts';
-import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { quorate as cli } from '../../testbed/cluster/quorate.ts';
 
 const POLICIES = `policies:
   paid: { prefix: "paid:", expire: never, plans: { one: { max: 2 } } }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
-import { type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 
 const RUNTIMES = { node: [], deno: ['run', '--no-config', '--allow-net'], bun: [] };
 const ENV = { ...process.env, NO_PROXY: '127.0.0.1', no_proxy: '127.0.0.1', DENO_NO_UPDATE_CHECK: '1' };

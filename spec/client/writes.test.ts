@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import { Nodes } from '../../clients/js/src/nodes.ts';
 import { NotCounted, OutOfBounds, Quorate } from '../../clients/js/src/quorate.ts';
-import { freePorts } from '../cluster/processes.ts';
+import { freePorts } from '../../testbed/cluster/processes.ts';
 import { FakeCluster, type Received } from './fake-cluster.ts';
 import { counted, type Sent, scripted } from './scripted.ts';
 

@@ -2,8 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { freePorts, NodeProcess } from '../../testbed/cluster/processes.ts';
 import { needing } from '../needs.ts';
-import { freePorts, NodeProcess } from './processes.ts';
 
 const hasIPv6 = networkInterfaces().lo?.some(({ family }) => family === 'IPv6') === true;
 const onBoth = needing({ 'IPv6 on loopback': hasIPv6 }, test.serial);

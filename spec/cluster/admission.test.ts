@@ -2,8 +2,6 @@ import { cp, rm } from 'node:fs/promises';
 import test, { type ExecutionContext } from 'ava';
 import { diagnose } from '../../dashboard/health.ts';
 import { Model } from '../../dashboard/model.ts';
-import { quorate } from '../app/cli/quorate.ts';
-import { slowTest } from '../extent.ts';
 import {
   configOf,
   eventually,
@@ -11,7 +9,9 @@ import {
   type NodeProcess,
   ProcessCluster,
   toleratePauses,
-} from './processes.ts';
+} from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
+import { slowTest } from '../extent.ts';
 
 toleratePauses();
 

@@ -4,12 +4,17 @@ import { readdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { DirectoryArchive } from '../../src/service/backup/archive/directory.ts';
-import { quorate } from '../app/cli/quorate.ts';
+import {
+  eventually,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { mounting } from '../consensus/store/disk.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { needing } from '../needs.ts';
 import { restoredFrom } from '../service/backup/backed-up.ts';
-import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 toleratePauses();
 

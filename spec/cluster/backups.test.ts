@@ -8,13 +8,18 @@ import test, { type ExecutionContext } from 'ava';
 import { timeOf } from '../../dashboard/account.ts';
 import { type Chain, chainsOf, lastOf, storesIn } from '../../src/service/backup/archive/archive.ts';
 import { openArchive } from '../../src/service/backup/archive/open.ts';
+import { hasSeaweedFs, S3Server, useEnvironment } from '../../testbed/bucket.ts';
+import {
+  eventually,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { fileWith } from '../app/cli/backups.ts';
-import { quorate } from '../app/cli/quorate.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { needing } from '../needs.ts';
-import { hasSeaweedFs, S3Server, useEnvironment } from '../service/backup/bucket.ts';
 import { chargeBoth, type Keyed, settle } from './keyed-load.ts';
-import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 const POLICIES =
   'policies: { api: { prefix: "api:", expire: never, history: 3, default: free, plans: { free: { limit: 10/month }, pro: { limit: 100/month } } } }';

@@ -5,8 +5,14 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { DATA_FILE, openLmdbStore } from '../../src/consensus/store/lmdb-store.ts';
 import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
+import {
+  eventually,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { countersIn } from '../app/cli/backups.ts';
-import { quorate } from '../app/cli/quorate.ts';
 import {
   earlierVersion,
   type Node,
@@ -17,7 +23,6 @@ import {
   withZeroedSector,
 } from '../consensus/store/sweep/pages.ts';
 import { checkpointAll } from '../consensus/store/sweep/trial.ts';
-import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 toleratePauses();
 

@@ -4,14 +4,19 @@ import test, { type ExecutionContext } from 'ava';
 import { pathOf } from '../../src/service/backup/archive/archive.ts';
 import { openArchive } from '../../src/service/backup/archive/open.ts';
 import { prune } from '../../src/service/backup/archive/prune.ts';
-import { quorate } from '../app/cli/quorate.ts';
+import { hasSeaweedFs, S3Server } from '../../testbed/bucket.ts';
+import {
+  eventually,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { idOf } from '../consensus/store/samples.ts';
 import { needing } from '../needs.ts';
 import { exported } from '../protocols/http/harness.ts';
 import { ChainWriter, storeId } from '../service/backup/archives.ts';
-import { hasSeaweedFs, S3Server } from '../service/backup/bucket.ts';
 import { failure, SLOW_DOWN, StrictBucket } from '../service/backup/strict-bucket.ts';
-import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 const s3Test = needing({ SeaweedFS: hasSeaweedFs }, test.serial);
 const [A, B] = [storeId('a'), storeId('b')];

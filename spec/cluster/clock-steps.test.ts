@@ -2,10 +2,10 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { slowTest } from '../extent.ts';
 import { settle } from './keyed-load.ts';
-import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const HOUR = 3_600_000;
 

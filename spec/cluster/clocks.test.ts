@@ -1,5 +1,5 @@
 import test from 'ava';
-import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 
 /** The wall clock starts two hours ahead, and each SIGUSR1 steps it back by two hours. */
 const STEPPING = `data:text/javascript,${encodeURIComponent(

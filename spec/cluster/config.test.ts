@@ -1,9 +1,10 @@
 import test from 'ava';
+import { eventually, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { slowTest } from '../extent.ts';
-import { eventually, ProcessCluster } from './processes.ts';
+import { traceCheck } from '../trace/examine.ts';
 
 test.serial('a node returns 503 with a reason until it is configured, and serves afterward', async (t) => {
-  const cluster = await ProcessCluster.spawn(1, [], true);
+  const cluster = await ProcessCluster.spawn(1, [], traceCheck());
   t.teardown(() => cluster.dispose());
   const [node] = cluster.nodes;
   if (node === undefined) throw new RangeError('no node');
@@ -22,7 +23,7 @@ test.serial('a node returns 503 with a reason until it is configured, and serves
 test.serial(
   'a node that was never configured learns the configuration from a peer and persists it',
   async (t) => {
-    const cluster = await ProcessCluster.spawn(3, [], true);
+    const cluster = await ProcessCluster.spawn(3, [], traceCheck());
     t.teardown(() => cluster.dispose());
     const [first, second, third] = cluster.nodes;
     if (first === undefined || second === undefined || third === undefined)
@@ -47,7 +48,7 @@ test.serial(
 slowTest(
   'posting the same list in any order is a no-op, and a different list changes the membership',
   async (t) => {
-    const cluster = await ProcessCluster.start(3, [], true);
+    const cluster = await ProcessCluster.start(3, [], traceCheck());
     t.teardown(() => cluster.dispose());
     const [first] = cluster.nodes;
     if (first === undefined) throw new RangeError('no node');
@@ -70,7 +71,7 @@ slowTest(
 );
 
 test.serial('a configuration that does not list the node is rejected and changes nothing', async (t) => {
-  const cluster = await ProcessCluster.spawn(1, [], true);
+  const cluster = await ProcessCluster.spawn(1, [], traceCheck());
   t.teardown(() => cluster.dispose());
   const [node] = cluster.nodes;
   if (node === undefined) throw new RangeError('no node');
@@ -82,7 +83,7 @@ test.serial('a configuration that does not list the node is rejected and changes
 });
 
 slowTest('?nodes=all requires every node; without it, the read reports the unreachable ones', async (t) => {
-  const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms'], true);
+  const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms'], traceCheck());
   t.teardown(() => cluster.dispose());
   const [first, , third] = cluster.nodes;
   if (first === undefined || third === undefined) throw new RangeError('too few nodes');
@@ -116,7 +117,7 @@ test.serial('a minority returns 503, or 202 if it is configured to accept increm
     [['--minority', 'accept'], 202],
     [[], 503],
   ] as const) {
-    const cluster = await ProcessCluster.start(3, [...flags, '--read-timeout', '300ms'], true);
+    const cluster = await ProcessCluster.start(3, [...flags, '--read-timeout', '300ms'], traceCheck());
     t.teardown(() => cluster.dispose());
     const [first, second, third] = cluster.nodes;
     if (first === undefined || second === undefined || third === undefined)

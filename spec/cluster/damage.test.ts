@@ -8,11 +8,16 @@ import test, { type ExecutionContext } from 'ava';
 import { Manifest } from '../../src/consensus/store/directory/manifest.ts';
 import { DamageError } from '../../src/consensus/store/errors.ts';
 import { QUERY_PATH } from '../../src/consensus/transport/peer-routes.ts';
+import { damageCounter } from '../../testbed/cluster/damaging.ts';
+import {
+  eventually,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { countersIn, fileWith } from '../app/cli/backups.ts';
-import { quorate } from '../app/cli/quorate.ts';
-import { damageCounter } from '../consensus/store/damaging.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
-import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 toleratePauses();
 

@@ -3,12 +3,12 @@
 import { cp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { type NodeProcess, ProcessCluster, toleratePauses } from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { fileWith, recordsIn } from '../app/cli/backups.ts';
-import { quorate } from '../app/cli/quorate.ts';
 import { mounting } from '../consensus/store/disk.ts';
 import { mountedDisk } from '../consensus/store/loop-disk.ts';
 import { needing } from '../needs.ts';
-import { type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 const ext4Test = needing(mounting('ext4'), test);
 

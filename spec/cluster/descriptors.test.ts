@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import test from 'ava';
+import { eventually, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { LONG_AMOUNT, rotateJournal } from './journal.ts';
-import { eventually, ProcessCluster } from './processes.ts';
 
 const DESCRIPTORS = 256;
 

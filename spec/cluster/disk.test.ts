@@ -1,13 +1,14 @@
 import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { quorate } from '../app/cli/quorate.ts';
+import { eventually, freePorts, NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { diskTest, mountDisk, resizeDisk } from '../consensus/store/disk.ts';
 import { firstLine, start } from '../consensus/store/programs/child.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { slowTest } from '../extent.ts';
+import { traceCheck } from '../trace/examine.ts';
 import { LONG_AMOUNT, rotateJournal } from './journal.ts';
-import { eventually, freePorts, NodeProcess, ProcessCluster } from './processes.ts';
 
 const AT_ONCE = 32;
 
@@ -31,7 +32,7 @@ async function fill(directory: string): Promise<void> {
 
 /** Three nodes, of which `victim` has a 24 MB disk. Null if this user cannot mount one. */
 async function withSmallDisk(t: ExecutionContext) {
-  const cluster = await ProcessCluster.spawn(3, ['--minority', 'accept'], true);
+  const cluster = await ProcessCluster.spawn(3, ['--minority', 'accept'], traceCheck());
   t.teardown(() => cluster.dispose());
   // Under concurrent load the lowest address leads new counters, so that node's disk gets the writes.
   const [victim, other] = cluster.nodes.toSorted((a, b) => (a.node < b.node ? -1 : 1));

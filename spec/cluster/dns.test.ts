@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { LOOKUPS_PER_PROCESS } from '../../src/base/net/system-lookup.ts';
 import type { ConfigReport } from '../../src/service/api/service.ts';
+import { eventually, NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { needing, succeeds } from '../needs.ts';
-import { eventually, NodeProcess, ProcessCluster } from './processes.ts';
 
 const canMount = succeeds('unshare', '--mount', 'mount', '--bind', '/etc/hosts', '/etc/resolv.conf');
 const rootTest = needing({ 'mount namespaces': canMount }, test.serial);

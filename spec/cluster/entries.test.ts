@@ -1,12 +1,13 @@
 import test from 'ava';
+import { ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { type Idempotent, retry } from '../history/retry.ts';
-import { ProcessCluster } from './processes.ts';
+import { traceCheck } from '../trace/examine.ts';
 
 const KEYS = 400;
 const CLIENTS = 16;
 
 test('idempotency keys and holds survive kill -9 of all nodes', async (t) => {
-  const cluster = await ProcessCluster.start(3, [], true);
+  const cluster = await ProcessCluster.start(3, [], traceCheck());
   t.teardown(() => cluster.dispose());
   const { nodes } = cluster;
   const urls = nodes.map(({ url }) => url);

@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { LAUNCHER } from '../built.ts';
+import { LAUNCHER } from '../../testbed/built.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
+import { missing, Network } from '../../testbed/network/network.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
-import { missing, Network } from '../harness/network.ts';
 import { needing, unless } from '../needs.ts';
-import { eventually } from './processes.ts';
 
 const onMachines = needing(unless(missing()), test.serial);
 const network = new Network(3);

@@ -1,8 +1,9 @@
 import test, { type ExecutionContext } from 'ava';
+import { type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { sized, slow, slowTest } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
-import { type NodeProcess, ProcessCluster } from './processes.ts';
+import { traceCheck } from '../trace/examine.ts';
 
 const COUNTERS = Array.from({ length: 12 }, (_, index) => `stock-${index}`);
 /** The number of operations that must succeed between two faults. */
@@ -25,7 +26,7 @@ function scenario(title: string, size: number, faults: (scene: Scene) => Promise
       const cluster = await ProcessCluster.start(
         size,
         ['--read-timeout', '1s', '--minority', 'accept'],
-        true,
+        traceCheck(),
       );
       t.teardown(() => cluster.dispose());
       const load = new Load({ targets: cluster.nodes, clients: 16, counters: COUNTERS, seed, pace: PACE });
@@ -39,7 +40,7 @@ function scenario(title: string, size: number, faults: (scene: Scene) => Promise
         const { violations, counts } = await examine(cluster.nodes, load);
         t.log([...counts].map(([outcome, count]) => `${outcome}: ${count}`).join(', '));
         t.deepEqual(violations, []);
-        t.deepEqual(await cluster.examineTraces(load.operations), []);
+        t.deepEqual(await cluster.examineTraces(traceCheck(load.operations)), []);
       } catch (error) {
         t.log(cluster.logs);
         throw error;
@@ -77,7 +78,7 @@ scenario('kill -9 of all nodes at once', 3, async ({ cluster, load }) => {
 });
 
 test.serial('3 processes: after kill -9 of all nodes, the first local read is current', async (t) => {
-  const cluster = await ProcessCluster.start(3, [], true);
+  const cluster = await ProcessCluster.start(3, [], traceCheck());
   t.teardown(() => cluster.dispose());
   const { nodes } = cluster;
   for (const expected of ['5', '10']) {

@@ -1,9 +1,9 @@
 /** Available stock and lists of holds, through the client and the CLI. */
 import test from 'ava';
 import { Quorate } from '../../clients/js/src/quorate.ts';
-import { quorate as cli } from '../app/cli/quorate.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { quorate as cli } from '../../testbed/cluster/quorate.ts';
 import { slowTest } from '../extent.ts';
-import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const cluster = await ProcessCluster.start(3);
 test.after.always(() => cluster.dispose());

@@ -1,7 +1,7 @@
 /** Concurrent clients whose requests all have a key or a hold's ID, so that their responses determine the totals. */
 import { deepStrictEqual, equal } from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually, type NodeProcess, type Response, TIMEOUT_MS } from './processes.ts';
+import { eventually, type NodeProcess, type Response, TIMEOUT_MS } from '../../testbed/cluster/processes.ts';
 
 /** A method and a path like `POST /counter/c`, a body, and an idempotency key. */
 export type Keyed = readonly [request: string, body: string, key: string];

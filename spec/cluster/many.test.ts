@@ -1,5 +1,5 @@
 import test from 'ava';
-import { eventually, ProcessCluster } from './processes.ts';
+import { eventually, ProcessCluster } from '../../testbed/cluster/processes.ts';
 
 test('counters can be incremented in bulk, listed, summed, deleted and watched', async (t) => {
   const cluster = await ProcessCluster.start(1);

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { z } from 'zod';
 import { MANIFEST_FILE } from '../../src/consensus/store/directory/manifest.ts';
+import { configOf, eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { slow, slowTest } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
-import { configOf, eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const COUNTERS = Array.from({ length: 12 }, (_, index) => `stock-${index}`);
 /** The number of operations that must succeed between two events. */

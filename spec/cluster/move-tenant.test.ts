@@ -4,8 +4,8 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { type NodeProcess, ProcessCluster, toleratePauses } from '../../testbed/cluster/processes.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
-import { type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const POLICIES =

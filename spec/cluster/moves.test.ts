@@ -1,7 +1,7 @@
 /** Nodes whose addresses change, and nodes that are listed by host name. */
 import test, { type ExecutionContext } from 'ava';
+import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { slowTest } from '../extent.ts';
-import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const configOf = (nodes: readonly NodeProcess[]) => JSON.stringify({ actors: nodes.map(({ node }) => node) });
 

@@ -1,10 +1,15 @@
 /** A machine that was off during a restore boots on its old disk, and remembers other stores at its peers' addresses. */
 import { rename } from 'node:fs/promises';
 import test, { type ExecutionContext } from 'ava';
+import {
+  eventually,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { backupOf, fileWith } from '../app/cli/backups.ts';
-import { quorate } from '../app/cli/quorate.ts';
 import { slowTest } from '../extent.ts';
-import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 toleratePauses();
 

@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
 import {
   commandOf,
   eventually,
@@ -17,7 +16,8 @@ import {
   REDIS_HOST,
   redisFlags,
   toleratePauses,
-} from './processes.ts';
+} from '../../testbed/cluster/processes.ts';
+import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
 
 toleratePauses();
 

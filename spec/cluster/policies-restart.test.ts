@@ -4,9 +4,15 @@ import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { startNode } from '../../src/app/server/index.ts';
+import {
+  configOf,
+  eventually,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from '../../testbed/cluster/processes.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { slowTest } from '../extent.ts';
-import { configOf, eventually, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 toleratePauses();
 

@@ -5,10 +5,10 @@ import { connect, createServer, type Socket } from 'node:net';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/protocols/http/routes/watch.ts';
+import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { needsOf, PROXIES, type ProxyProgram, runProxy, snippetOf } from '../../testbed/gateways/proxies.ts';
 import { slow } from '../extent.ts';
 import { needing } from '../needs.ts';
-import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
-import { needsOf, PROXIES, type ProxyProgram, runProxy, snippetOf } from './proxies.ts';
 
 /** The response timeout that all the configurations use. */
 const PROXY_TIMEOUT_MS = 10_000;

@@ -1,6 +1,6 @@
 /** All-or-nothing requests finish without a retry, on real processes. */
 import test from 'ava';
-import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 
 const USERS = Array.from({ length: 16 }, (_, at) => `user-${at}`);
 

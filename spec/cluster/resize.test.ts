@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Mismatch, NotCounted, OutOfBounds, Quorate, Unknown } from '../../clients/js/src/quorate.ts';
-import { ProcessCluster } from './processes.ts';
+import { ProcessCluster } from '../../testbed/cluster/processes.ts';
 
 const cluster = await ProcessCluster.start(3);
 test.after.always(() => cluster.dispose());

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { SOURCE_LAUNCHER } from '../built.ts';
+import { SOURCE_LAUNCHER } from '../../testbed/built.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 
 /** How often Node.js starts for a node of the checkout. The node exits right after loading, because it lacks its policy file. */

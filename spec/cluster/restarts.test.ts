@@ -1,8 +1,6 @@
 /** What the clients of a node see when it is restarted. */
 import ava, { type ExecutionContext } from 'ava';
 import { SHOULD_RATE_LIMIT } from '../../src/protocols/grpc/methods.ts';
-import { connectRaw } from '../base/net/raw-client.ts';
-import { framed, GrpcClient, hit } from '../protocols/grpc/client.ts';
 import {
   eventually,
   grpcFlags,
@@ -10,7 +8,9 @@ import {
   ProcessCluster,
   REDIS_HOST,
   redisFlags,
-} from './processes.ts';
+} from '../../testbed/cluster/processes.ts';
+import { framed, GrpcClient, hit } from '../../testbed/grpc-client.ts';
+import { connectRaw } from '../base/net/raw-client.ts';
 
 const test = ava.serial;
 const portOf = ({ url }: NodeProcess) => Number(new URL(url).port);

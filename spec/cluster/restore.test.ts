@@ -9,13 +9,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { CounterRecord } from '../../src/service/backup/records.ts';
-import { backupOf, countersIn, fileWith } from '../app/cli/backups.ts';
-import { quorate } from '../app/cli/quorate.ts';
-import { connectRaw } from '../base/net/raw-client.ts';
-import { invoicesIn, JOB, runJob } from '../billing/job.ts';
-import { LAUNCHER } from '../built.ts';
-import { needing } from '../needs.ts';
-import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
+import { LAUNCHER } from '../../testbed/built.ts';
 import {
   eventually,
   grpcFlags,
@@ -23,7 +17,13 @@ import {
   ProcessCluster,
   REDIS_HOST,
   redisFlags,
-} from './processes.ts';
+} from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
+import { backupOf, countersIn, fileWith } from '../app/cli/backups.ts';
+import { connectRaw } from '../base/net/raw-client.ts';
+import { invoicesIn, JOB, runJob } from '../billing/job.ts';
+import { needing } from '../needs.ts';
+import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
 
 const POLICIES = 'policies: { api: { prefix: "api:", expire: never, history: 3, limit: unlimited/month } }';
 const [CLIENTS, CUSTOMERS] = [16, 2_500];

@@ -1,6 +1,7 @@
 import test from 'ava';
+import { freePorts, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { connectTo, evalOn } from '../protocols/resp/scripts/cluster.ts';
-import { freePorts, ProcessCluster } from './processes.ts';
+import { traceCheck } from '../trace/examine.ts';
 
 const REQUESTS = 20;
 
@@ -20,7 +21,7 @@ test('scripts at all nodes compete with plain increments, and the trace checker 
     if (!redisPorts.has(port)) redisPorts.set(port, ports[redisPorts.size] as number);
     return ['--redis', `127.0.0.1:${redisPorts.get(port)}`, '--commit-timeout', '30s'];
   };
-  const cluster = await ProcessCluster.start(3, flags, true);
+  const cluster = await ProcessCluster.start(3, flags, traceCheck());
   t.teardown(() => cluster.dispose());
   const totals: number[] = [];
   const increment = async (port: number, command: string | readonly string[]) => {

@@ -2,9 +2,15 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { setDefaultCACertificates } from 'node:tls';
-import { quorate } from '../app/cli/quorate.ts';
+import {
+  eventually,
+  freePorts,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { slowTest } from '../extent.ts';
-import { eventually, freePorts, type NodeProcess, ProcessCluster, toleratePauses } from './processes.ts';
 
 toleratePauses();
 

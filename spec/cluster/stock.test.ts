@@ -1,8 +1,9 @@
 import test from 'ava';
+import { ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { buyAll } from '../history/buyers.ts';
-import { SeededRandom } from '../history/random.ts';
 import { Sale } from '../history/sale.ts';
-import { ProcessCluster } from './processes.ts';
+import { traceCheck } from '../trace/examine.ts';
 
 /** Set `QUORATE_STOCK=10000` for a longer run. */
 const STOCK = Number(process.env.QUORATE_STOCK ?? 1_200);
@@ -12,7 +13,7 @@ test('64 clients sell out a stock without overselling while nodes are killed and
   const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
   t.log(`QUORATE_SEED=${seed}`);
   const random = new SeededRandom(seed);
-  const cluster = await ProcessCluster.start(3, [], true);
+  const cluster = await ProcessCluster.start(3, [], traceCheck());
   t.teardown(() => cluster.dispose());
   const { nodes } = cluster;
   const sale = new Sale(STOCK);

@@ -5,8 +5,8 @@ import { NO_EXPIRY } from '../../src/counter/accounts/credits.ts';
 import { grantKey } from '../../src/service/api/keys.ts';
 import { BackupParser } from '../../src/service/backup/file.ts';
 import { type CounterRecord, isEntry, type PeriodRecord } from '../../src/service/backup/records.ts';
-import { eventually } from '../cluster/processes.ts';
-import { SeededRandom } from '../history/random.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 
 /** The allowances are small, so that credits and overage pay too. No call reaches a limit. */
 export const POLICIES = `

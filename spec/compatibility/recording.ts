@@ -1,7 +1,7 @@
 /** Plays scenario.ts on the nodes of any release, and writes down their answers. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { eventually, NodeProcess } from '../cluster/processes.ts';
+import { eventually, NodeProcess } from '../../testbed/cluster/processes.ts';
 import { FEATURES, POLICIES, type Request, reportAt, send } from './scenario.ts';
 
 /** Makes `new Date()` follow the settable clock too, which dates a backup. */

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { compareVotes } from '../../src/consensus/paxos/ballot.ts';
 import { withStoredSnapshot } from '../../src/consensus/store/repair/offline.ts';
 import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
-import { eventually, NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { eventually, NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { play, type Report, reportsOn, setStage } from './recording.ts';
 import { FEBRUARY, JANUARY, type Request, send } from './scenario.ts';
 

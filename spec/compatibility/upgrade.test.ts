@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { Quorate } from '../../clients/js/src/quorate.ts';
-import { NodeProcess, ProcessCluster, toleratePauses } from '../cluster/processes.ts';
+import { NodeProcess, ProcessCluster, toleratePauses } from '../../testbed/cluster/processes.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
 import { blocksOf } from '../markdown.ts';
 import { FEBRUARY, POLICIES } from './scenario.ts';

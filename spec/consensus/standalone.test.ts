@@ -15,6 +15,7 @@ for (const path of [
   'src/base',
   'src/consensus',
   'spec',
+  'testbed',
   'package.json',
   'tsconfig.json',
   'tsconfig.consensus.json',

@@ -23,7 +23,7 @@ import { encodeState } from '../../src/counter/state/state-format.ts';
 import { type Expiry, visibleValue } from '../../src/counter/value.ts';
 import { creditsJson } from '../../src/protocols/http/routes/entry-lists.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
-import { SeededRandom } from '../history/random.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import {
   AccountModel,
   type Cycle,

@@ -15,12 +15,12 @@ import {
   needsTime,
   zero,
 } from '../../src/counter/state/state.ts';
+import { SeededRandom } from '../../testbed/random.ts';
+import { uuidAt } from '../../testbed/uuids.ts';
 import { ballot, id } from '../consensus/paxos/notes.ts';
 import { idWords } from '../consensus/paxos/words.ts';
-import { SeededRandom } from '../history/random.ts';
 import { at, FakeRows, keyed, opsBatch, type Replayed, resultsIn, run, runOn } from './batches.ts';
 import { add, commit, hold, limit, resetAfter } from './operations.ts';
-import { uuidAt } from './uuids.ts';
 
 const NOW = 1_798_000_000_000;
 

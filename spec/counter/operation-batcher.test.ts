@@ -13,12 +13,12 @@ import {
   zero,
 } from '../../src/counter/state/state.ts';
 import { NOTHING } from '../../src/counter/value.ts';
+import { uuidAt } from '../../testbed/uuids.ts';
 import { encodeVerdicts } from '../consensus/codec/arbitraries.ts';
 import { ballot } from '../consensus/paxos/notes.ts';
 import { CounterHarness, SingleNode } from '../consensus/register/counter-harness.ts';
 import { keyed } from './batches.ts';
 import { add, ifUnchanged } from './operations.ts';
-import { uuidAt } from './uuids.ts';
 import { lines } from './words.ts';
 
 /** An origin whose proposer is the test. */

@@ -19,7 +19,7 @@ import {
 } from '../../src/counter/state/state.ts';
 import { COMPARISONS, CONDITIONS, type Expiry, type Value } from '../../src/counter/value.ts';
 import { holdKey, withKey } from '../../src/service/api/keys.ts';
-import { SeededRandom } from '../history/random.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { must, Violation } from '../simulation/violation.ts';
 import { at, opsBatch, resultsIn } from './batches.ts';
 

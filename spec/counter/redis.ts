@@ -6,7 +6,7 @@ import { GET } from '../../src/counter/ops/get.ts';
 import type { OperationResult } from '../../src/counter/result.ts';
 import { apply, type CounterState, valueIn, zero } from '../../src/counter/state/state.ts';
 import { type Condition, type Expiry, visibleValue } from '../../src/counter/value.ts';
-import { SeededRandom } from '../history/random.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { Violation } from '../simulation/violation.ts';
 import { at, keyed, run, sumBatch } from './batches.ts';
 import { PLAIN } from './operations.ts';

@@ -27,8 +27,8 @@ import {
 import { encodeState } from '../../src/counter/state/state-format.ts';
 import { summaryOf, type Value } from '../../src/counter/value.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { seeds } from '../extent.ts';
-import { SeededRandom } from '../history/random.ts';
 import { at, FakeRows, keyed, loaded, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
 import { add, commit, extend, hold, resize, voidHold } from './operations.ts';
 

@@ -46,10 +46,10 @@ import { apply, type Command, type CounterState, zero } from '../../src/counter/
 import { encodeState } from '../../src/counter/state/state-format.ts';
 import { grantKey, withKey } from '../../src/service/api/keys.ts';
 import { MAX_IMPORT_DIGITS } from '../../src/service/backup/records.ts';
+import { uuidAt } from '../../testbed/uuids.ts';
 import { slowTest } from '../extent.ts';
 import { at, FakeRows, keyed, loaded, opsBatch, resultsIn, runOn, sumBatch } from './batches.ts';
 import { add, extend, hold, onHold, resetAfter, voidHold } from './operations.ts';
-import { uuidAt } from './uuids.ts';
 
 /** Early in a month, and a multiple of the coarsest grid of expiries. */
 const NOW = 219_601 * 8_192_000;

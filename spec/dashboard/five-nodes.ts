@@ -1,7 +1,7 @@
 /** Checks the dashboard of five nodes with long host names, large values and awkward counter names. */
 import { strict as assert } from 'node:assert';
 import type { Browser, Locator, Page } from 'playwright-core';
-import { type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 
 const HOST = 'quorate-0.quorate.production.svc.cluster.local';
 const LONG_NAME = 'ratelimit:production:api:/v1/checkout/sessions:user:1234567';

@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import type { Browser } from 'playwright-core';
-import { LAUNCHER } from '../built.ts';
-import { eventually, TIMEOUT_MS } from '../cluster/processes.ts';
+import { LAUNCHER } from '../../testbed/built.ts';
+import { eventually, TIMEOUT_MS } from '../../testbed/cluster/processes.ts';
 
 const REJECTED_CUSTOMERS = 5;
 

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { mergeHistories } from '../../dashboard/history.ts';
-import { quorate } from '../app/cli/quorate.ts';
+import { eventually, type NodeProcess, TIMEOUT_MS } from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
 import { CalendarCluster } from '../billing/calendar-cluster.ts';
-import { eventually, type NodeProcess, TIMEOUT_MS } from '../cluster/processes.ts';
 import { needing } from '../needs.ts';
 import { hasBrowser, launchBrowser, PHONE } from './browser.ts';
 

@@ -3,7 +3,7 @@ import { strict as assert } from 'node:assert';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
-import { freePorts, NodeProcess } from '../cluster/processes.ts';
+import { freePorts, NodeProcess } from '../../testbed/cluster/processes.ts';
 import { listOf } from '../service/auth/access.ts';
 
 const TOKENS = {

@@ -1,7 +1,7 @@
 /** The input that the fuzzer sends. None of it may change a counter, other than the scratch counters of requests.ts. */
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { SeededRandom } from '../history/random.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import { oddRequest } from './requests.ts';
 
 export interface Target {

@@ -1,6 +1,6 @@
 /** Complete requests with odd values, for every route that a client may call. They can change only the scratch counters. */
 import { ROUTES } from '../../src/protocols/http/routes/table.ts';
-import type { SeededRandom } from '../history/random.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 
 export const SCRATCH = 'bench-scratch-';
 const [A, B] = [`${SCRATCH}a`, `${SCRATCH}b`];

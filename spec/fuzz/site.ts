@@ -1,12 +1,12 @@
 /** Three nodes on loopback. The fuzzer targets the last one while a client writes to it. */
 import { readdirSync, readlinkSync } from 'node:fs';
-import { heapOf } from '../../bench/load/heap.ts';
-import type { Tokens } from '../../bench/load/tokens.ts';
-import { withResource } from '../../bench/resources.ts';
-import { growthOf, type Point } from '../../bench/soak/growth.ts';
 import { LoadClient } from '../../src/app/cli/load-client.ts';
 import { KEEP_ALIVE_MS } from '../../src/base/limits.ts';
-import { eventually, type NodeProcess, ProcessCluster, TIMEOUT_MS } from '../cluster/processes.ts';
+import { heapOf } from '../../testbed/cluster/heap.ts';
+import { eventually, type NodeProcess, ProcessCluster, TIMEOUT_MS } from '../../testbed/cluster/processes.ts';
+import type { Tokens } from '../../testbed/cluster/tokens.ts';
+import { growthOf, type Point } from '../../testbed/growth.ts';
+import { withResource } from '../../testbed/resources.ts';
 import type { Target } from './calls.ts';
 import { SCRATCH } from './requests.ts';
 import { Tap } from './tap.ts';

@@ -1,10 +1,8 @@
 /** All gateways face each fault at once. `npm run bench -- recipes` measures how long they take to recover. */
 import test, { type ExecutionContext } from 'ava';
-import { eventually, type NodeProcess, type ProcessCluster } from '../cluster/processes.ts';
-import { needsOf } from '../cluster/proxies.ts';
-import { slowTest } from '../extent.ts';
-import { needing } from '../needs.ts';
-import { FAULTS, type Fault, pickVictim, type Role, startCluster } from './faults.ts';
+import { eventually, type NodeProcess, type ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { FAULTS, type Fault, pickVictim, type Role, startCluster } from '../../testbed/gateways/faults.ts';
+import { needsOf } from '../../testbed/gateways/proxies.ts';
 import {
   GATEWAYS,
   HOSTILE,
@@ -13,7 +11,9 @@ import {
   type RunningGateway,
   startGateway,
   type Variant,
-} from './recipes.ts';
+} from '../../testbed/gateways/recipes.ts';
+import { slowTest } from '../extent.ts';
+import { needing } from '../needs.ts';
 
 /** What each end user has left of the limit when the test starts. */
 const LEFT = 16;

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { eventually, grpcFlags, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { blocksOf } from '../markdown.ts';
 import { rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';

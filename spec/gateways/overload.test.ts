@@ -2,12 +2,17 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { eventually, grpcFlags, type NodeProcess, type ProcessCluster } from '../cluster/processes.ts';
-import { needsOf, PROXIES, runProxy, snippetOf } from '../cluster/proxies.ts';
+import {
+  eventually,
+  grpcFlags,
+  type NodeProcess,
+  type ProcessCluster,
+} from '../../testbed/cluster/processes.ts';
+import { overload, startCluster } from '../../testbed/gateways/faults.ts';
+import { needsOf, PROXIES, runProxy, snippetOf } from '../../testbed/gateways/proxies.ts';
+import { GATEWAYS, startGateway } from '../../testbed/gateways/recipes.ts';
+import { GrpcClient } from '../../testbed/grpc-client.ts';
 import { needing } from '../needs.ts';
-import { GrpcClient } from '../protocols/grpc/client.ts';
-import { overload, startCluster } from './faults.ts';
-import { GATEWAYS, startGateway } from './recipes.ts';
 
 const REQUESTS = 60;
 

@@ -1,9 +1,9 @@
 /** Envoy's rate limit service on three real nodes. The client stands in for Envoy, and tries the next node after an error. */
 import test from 'ava';
-import { eventually, grpcFlags, type ProcessCluster } from '../cluster/processes.ts';
+import { eventually, grpcFlags, type ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { FAULTS, pickVictim, startCluster } from '../../testbed/gateways/faults.ts';
 import { slowTest } from '../extent.ts';
 import { descriptor, rateLimitClient } from '../protocols/grpc/rate-limit-client.ts';
-import { FAULTS, pickVictim, startCluster } from './faults.ts';
 
 const LIMIT = 20;
 const LANES = 4;

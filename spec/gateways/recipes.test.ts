@@ -5,10 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../../src/counter/policy/file.ts';
 import { Authenticator } from '../../src/service/auth/authenticator.ts';
-import { needsOf } from '../cluster/proxies.ts';
-import { needing } from '../needs.ts';
-import { ask, serve } from '../protocols/http/harness.ts';
-import { tokensOf } from '../service/auth/access.ts';
+import { needsOf } from '../../testbed/gateways/proxies.ts';
 import {
   GATEWAYS,
   type Gateway,
@@ -18,7 +15,10 @@ import {
   type Setup,
   startGateway,
   type Variant,
-} from './recipes.ts';
+} from '../../testbed/gateways/recipes.ts';
+import { needing } from '../needs.ts';
+import { ask, serve } from '../protocols/http/harness.ts';
+import { tokensOf } from '../service/auth/access.ts';
 
 const UNAVAILABLE =
   'HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n';

@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setDefaultCACertificates } from 'node:tls';
 import test from 'ava';
-import { quorate } from '../app/cli/quorate.ts';
+import { ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { quorate } from '../../testbed/cluster/quorate.ts';
+import { pickVictim } from '../../testbed/gateways/faults.ts';
+import { needsOf } from '../../testbed/gateways/proxies.ts';
+import { GATEWAYS, HOSTILE, type RunningGateway, startGateway } from '../../testbed/gateways/recipes.ts';
 import { foreignAuthority, identity } from '../base/security/credentials.ts';
-import { ProcessCluster } from '../cluster/processes.ts';
-import { needsOf } from '../cluster/proxies.ts';
 import { needing } from '../needs.ts';
-import { pickVictim } from './faults.ts';
-import { GATEWAYS, HOSTILE, type RunningGateway, startGateway } from './recipes.ts';
 
 const gatewayTest = needing(needsOf(...GATEWAYS), test);
 

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import test from 'ava';
-import { eventually } from '../cluster/processes.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
 import { usageOf } from './instance.ts';
 
 test('a process that has exited has no resource usage, even before it is reaped', async (t) => {

@@ -1,10 +1,10 @@
 import { appendFile, mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Command, Option } from 'commander';
-import { integer, named, number } from '../command-line.ts';
+import { integer, named, number } from '../../testbed/command-line.ts';
+import type { Cut } from '../../testbed/network/network.ts';
+import { missing } from '../../testbed/network/network.ts';
 import { build, cleanUpOnInterrupt, keep } from './command.ts';
-import type { Cut } from './network.ts';
-import { missing } from './network.ts';
 import { isPassed, missedExpectations, show, summarize } from './report.ts';
 import { type Report, runScenario } from './run.ts';
 import { scenarioNamed, scenarios } from './scenarios/index.ts';

@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import test from 'ava';
+import { type Cut, missing, missingForDelays, Network } from '../../testbed/network/network.ts';
 import { needing, unless } from '../needs.ts';
-import { type Cut, missing, missingForDelays, Network } from './network.ts';
 
 /**
  * The code for either end of a connection. It prints `open`, writes when stdin says so, and prints the outcome. It

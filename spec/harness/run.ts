@@ -1,10 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Cut } from '../../testbed/network/network.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { Load } from '../history/load.ts';
 import { InvariantViolation } from '../history/operation.ts';
-import { SeededRandom } from '../history/random.ts';
 import { examine } from '../history/verdict.ts';
 import { type Availability, availability } from './measures.ts';
-import type { Cut } from './network.ts';
 import { HOT, type Scenario } from './scenarios/scenario.ts';
 import { Site } from './site.ts';
 import { type Expectation, type Recovery, Stage } from './stage.ts';

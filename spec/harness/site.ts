@@ -4,13 +4,13 @@ import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFi
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { Network } from '../../testbed/network/network.ts';
+import { run } from '../../testbed/network/system.ts';
 import type { Operation } from '../history/operation.ts';
 import { writeHistory } from '../trace/client.ts';
 import { examineTraces } from '../trace/examine.ts';
 import { Instance, UID } from './instance.ts';
 import { NameServer } from './name-server.ts';
-import { Network } from './network.ts';
-import { run } from './system.ts';
 
 const PREFIX = 'quorate-harness-';
 /** The unit of `stat.blocks`, in bytes. */
@@ -114,7 +114,7 @@ export class Site {
   /** Flips a bit in a stopped instance's record of `counter`. */
   async damage(instance: Instance, counter: string): Promise<void> {
     // Opening a store blocks its process, and the clients run in this one.
-    const module = JSON.stringify(import.meta.resolve('../consensus/store/damaging.ts'));
+    const module = JSON.stringify(import.meta.resolve('../../testbed/cluster/damaging.ts'));
     const script = `import(${module}).then(({ damageCounter }) => damageCounter(...process.argv.slice(1)))`;
     await promisify(execFile)(process.execPath, ['--eval', script, await this.#home(instance), counter]);
   }

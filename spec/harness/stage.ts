@@ -1,8 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { SLOW_LINK_COOLDOWN_MS } from '../../src/consensus/transport/mesh.ts';
+import type { Cut } from '../../testbed/network/network.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import type { Load } from '../history/load.ts';
 import { InvariantViolation } from '../history/operation.ts';
-import type { SeededRandom } from '../history/random.ts';
 import type { Instance, Traffic } from './instance.ts';
 import {
   type Availability,
@@ -12,7 +13,6 @@ import {
   type Phase,
   type Side,
 } from './measures.ts';
-import type { Cut } from './network.ts';
 import type { Site } from './site.ts';
 
 /** How quickly the cluster recovered, in milliseconds since the last fault was removed. */

@@ -1,4 +1,4 @@
-import { uuidAt } from '../counter/uuids.ts';
+import { uuidAt } from '../../testbed/uuids.ts';
 import { InvariantViolation } from './operation.ts';
 import { type Reply, retry } from './retry.ts';
 import type { Sale } from './sale.ts';

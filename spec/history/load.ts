@@ -1,8 +1,8 @@
 import { Agent, request } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { begin, type Operation, type Outcome } from './operation.ts';
-import { SeededRandom } from './random.ts';
 
 /** A node that clients send requests to. */
 export interface Target {

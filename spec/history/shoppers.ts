@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { SeededRandom } from '../../testbed/random.ts';
 import { InvariantViolation } from './operation.ts';
-import { SeededRandom } from './random.ts';
 import { type Idempotent, retry } from './retry.ts';
 import type { Sale } from './sale.ts';
 

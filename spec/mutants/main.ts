@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { Command } from 'commander';
-import { integer } from '../command-line.ts';
+import { integer } from '../../testbed/command-line.ts';
 import { failsItsScript, findSeed, readPins, writePins } from './catch.ts';
 import type { Mutant } from './mutant.ts';
 import { ADMISSION_MUTANTS, failsItsTest } from './of-admission.ts';

@@ -193,7 +193,7 @@ const root = join(import.meta.dirname, '../..');
 export function failsItsTest(mutant: AdmissionMutant): boolean {
   const copy = mkdtempSync(join(tmpdir(), 'quorate-mutant-'));
   try {
-    for (const name of ['src', 'spec', 'clients', 'dashboard', 'package.json', 'ava.config.mjs'])
+    for (const name of ['src', 'spec', 'testbed', 'clients', 'dashboard', 'package.json', 'ava.config.mjs'])
       cpSync(join(root, name), join(copy, name), { recursive: true });
     symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
     const [file, title] = mutant.test;

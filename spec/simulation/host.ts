@@ -10,11 +10,11 @@ import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { Types } from '../../src/consensus/register/state.ts';
 import type { StoreWrite } from '../../src/consensus/store/store.ts';
 import type { Mesh } from '../../src/consensus/transport/mesh.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import { synchronizedClock } from '../consensus/cluster/clock.ts';
 import { membershipOf } from '../consensus/cluster/membership.ts';
 import { MemoryDisk, MemoryStore } from '../consensus/store/memory-store.ts';
 import type { Operation } from '../history/operation.ts';
-import type { SeededRandom } from '../history/random.ts';
 import type { World } from './world.ts';
 
 /** One run of the process, from start to crash. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
 import { Command, Option } from 'commander';
-import { integer } from '../command-line.ts';
+import { integer } from '../../testbed/command-line.ts';
 import { DEFAULT_TRIES, shrink } from './shrink.ts';
 import { type AnyPlan, type Simulation, transcribe, violationIn } from './simulation.ts';
 import { helpOf, loadSimulation, SIMULATION_NAMES, type SimulationName } from './table.ts';

@@ -3,7 +3,7 @@ import { checkInstance, type Instance } from '../../src/consensus/cluster/instan
 import type { PeerMessage } from '../../src/consensus/cluster/messages.ts';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { Acks } from '../../src/consensus/register/acks.ts';
-import type { SeededRandom } from '../history/random.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
 

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
-import type { SeededRandom } from '../history/random.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import { drawChanges } from './changes.ts';
 import type { ClusterOptions } from './cluster.ts';
 import { drawDamage } from './damage.ts';

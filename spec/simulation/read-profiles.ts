@@ -1,4 +1,4 @@
-import type { SeededRandom } from '../history/random.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import { type Drawn, FAULT_PHASE_MS } from './plan.ts';
 import { COUNTER } from './profiles.ts';
 import type { Step } from './steps.ts';

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
-import type { RandomState } from '../history/random.ts';
+import type { RandomState } from '../../testbed/random.ts';
 import type { EventQueue } from './agenda.ts';
 import type { Cluster } from './cluster.ts';
 import type { DiskFault, Moment } from './host.ts';

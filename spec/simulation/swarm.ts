@@ -1,5 +1,5 @@
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
-import type { SeededRandom } from '../history/random.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import { type Drawn, FAULT_PHASE_MS } from './plan.ts';
 import type { Step } from './steps.ts';
 import type { FaultRates } from './world.ts';

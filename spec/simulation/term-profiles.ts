@@ -1,6 +1,6 @@
 /** Profiles that target terms, commit points and catch-up. They use several counters, so that slots interleave. */
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
-import type { SeededRandom } from '../history/random.ts';
+import type { SeededRandom } from '../../testbed/random.ts';
 import { type Drawn, FAULT_PHASE_MS } from './plan.ts';
 import type { Step } from './steps.ts';
 import { drawFaultRates, named } from './swarm.ts';

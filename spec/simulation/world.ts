@@ -3,7 +3,7 @@ import type { CoreTracer } from '../../src/consensus/core.ts';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import type { Types } from '../../src/consensus/register/state.ts';
 import type { Store } from '../../src/consensus/store/store.ts';
-import { SeededRandom } from '../history/random.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import type { EventQueue } from './agenda.ts';
 import type { History } from './history.ts';
 import type { Journal } from './journal.ts';

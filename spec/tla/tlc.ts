@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Command } from 'commander';
-import { integer, named } from '../command-line.ts';
+import { integer, named } from '../../testbed/command-line.ts';
 import { readConfig, readModule } from './check.ts';
 import { type Model, models, moduleOf, walks } from './models.ts';
 import { mutate } from './mutate.ts';

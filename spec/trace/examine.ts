@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import type { TraceCheck } from '../../testbed/cluster/processes.ts';
 import type { Operation } from '../history/operation.ts';
 import { check, describe } from './check.ts';
 import { Client } from './client.ts';
@@ -15,4 +16,9 @@ export function examineTraces(
   const traces = files.filter((file) => existsSync(file)).map(readTrace);
   const { violation } = check(traces, { killed, onEvent: (line) => client.observe(line) });
   return violation === null ? client.contradictions() : [describe(violation)];
+}
+
+/** `examineTraces`, for a `ProcessCluster`. */
+export function traceCheck(operations: readonly Operation[] = []): TraceCheck {
+  return (files, wasKilled) => examineTraces(files, operations, wasKilled);
 }

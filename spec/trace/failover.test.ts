@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import test from 'ava';
-import { eventually } from '../cluster/processes.ts';
+import { eventually } from '../../testbed/cluster/processes.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { npm } from '../npm.ts';
 

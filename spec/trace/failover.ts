@@ -1,9 +1,9 @@
 /** Records the traces of a local cluster that loses its leader under load. `npm run trace` checks them if it is given no files. */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { metricsAt } from '../../bench/load/metrics.ts';
-import { withResource } from '../../bench/resources.ts';
-import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { metricsAt } from '../../testbed/cluster/metrics.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { withResource } from '../../testbed/resources.ts';
 import { Load } from '../history/load.ts';
 import type { Operation } from '../history/operation.ts';
 

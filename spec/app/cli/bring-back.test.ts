@@ -1,7 +1,7 @@
 /** Bringing back an erased customer, and what an import does to the keys, holds and grants that came after its backup. */
 import test from 'ava';
+import { SeededRandom } from '../../../testbed/random.ts';
 import { seeds } from '../../extent.ts';
-import { SeededRandom } from '../../history/random.ts';
 import { ask } from '../../protocols/http/harness.ts';
 import type { Call } from '../node/test-service.ts';
 import { type CustomerSite, customerSite, DAY, printed } from './customer-site.ts';

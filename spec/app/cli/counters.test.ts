@@ -5,9 +5,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { LAUNCHER } from '../../built.ts';
-import { freePorts, ProcessCluster } from '../../cluster/processes.ts';
-import { quorate } from './quorate.ts';
+import { LAUNCHER } from '../../../testbed/built.ts';
+import { freePorts, ProcessCluster } from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 
 const cluster = await ProcessCluster.start(1);
 test.after.always(() => cluster.dispose());

@@ -1,9 +1,9 @@
 /** `quorate credits` and `reset --erase`. */
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 import { fileWith } from './backups.ts';
-import { quorate } from './quorate.ts';
 
 const FILE = `policies:
   api: { prefix: "api:", expire: never, history: 3, default: free, plans: { free: { limit: 10/month } } }

@@ -5,11 +5,11 @@ import test from 'ava';
 import { exportCounters } from '../../../src/app/cli/export.ts';
 import { EXPORTED_PER_TURN } from '../../../src/base/limits.ts';
 import { SEE_RECOVERY } from '../../../src/consensus/membership/results.ts';
-import { eventually, ProcessCluster } from '../../cluster/processes.ts';
+import { eventually, ProcessCluster } from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { exported, serve } from '../../protocols/http/harness.ts';
 import { responding } from '../node/test-service.ts';
 import { countersIn, fileWith, HOLD, recordsIn } from './backups.ts';
-import { quorate } from './quorate.ts';
 
 const record = (name: string, value: string) => ({ name, value });
 

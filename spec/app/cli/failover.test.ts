@@ -9,11 +9,16 @@ import { text } from 'node:stream/consumers';
 import type { TLSSocket } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { parseTargets } from '../../../src/app/cli/targets.ts';
+import {
+  eventually,
+  freePorts,
+  type NodeProcess,
+  ProcessCluster,
+} from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { authority, foreignAuthority, identity } from '../../base/security/credentials.ts';
-import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../../cluster/processes.ts';
 import { slowTest } from '../../extent.ts';
 import { backupOf, countersIn, fileWith } from './backups.ts';
-import { quorate } from './quorate.ts';
 
 let cluster: ProcessCluster;
 let a: NodeProcess, b: NodeProcess, c: NodeProcess, empty: NodeProcess;

@@ -10,8 +10,8 @@ import { resize } from '../../../src/app/cli/holds.ts';
 import { addMembers } from '../../../src/app/cli/members.ts';
 import { UnavailableError, withRetries } from '../../../src/app/cli/request.ts';
 import { usage } from '../../../src/app/cli/usage.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { slowTest } from '../../extent.ts';
-import { quorate } from './quorate.ts';
 
 async function fakeNode(t: ExecutionContext, handler: RequestListener): Promise<string> {
   const server = createServer(handler).listen(0, '127.0.0.1');

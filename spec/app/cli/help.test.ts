@@ -2,7 +2,7 @@
 import test from 'ava';
 import { type Command, CommanderError } from 'commander';
 import { program } from '../../../src/app/cli/program.ts';
-import { quorate } from './quorate.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 
 let output = '';
 

@@ -26,8 +26,8 @@ import {
   isEntry,
   MAX_IMPORT_DIGITS,
 } from '../../../src/service/backup/records.ts';
-import { LAUNCHER } from '../../built.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { LAUNCHER } from '../../../testbed/built.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { type Machine, machines } from '../../consensus/membership/machines.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 import { responding } from '../node/test-service.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { eventually, type NodeProcess, ProcessCluster } from '../../cluster/processes.ts';
-import { quorate } from './quorate.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 
 const leaderAt = async (node: NodeProcess) => JSON.parse((await node.request('GET', '/leader')).body);
 

@@ -11,14 +11,14 @@ import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../../clients/js/src/quorate.ts';
 import type { TopReport } from '../../../src/protocols/http/routes/activity.ts';
+import { LAUNCHER } from '../../../testbed/built.ts';
+import { damageCounter } from '../../../testbed/cluster/damaging.ts';
+import { eventually, freePorts } from '../../../testbed/cluster/processes.ts';
+import { GrpcClient } from '../../../testbed/grpc-client.ts';
 import { connectRaw } from '../../base/net/raw-client.ts';
-import { LAUNCHER } from '../../built.ts';
-import { eventually, freePorts } from '../../cluster/processes.ts';
-import { damageCounter } from '../../consensus/store/damaging.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { slowTest } from '../../extent.ts';
 import { npm } from '../../npm.ts';
-import { GrpcClient } from '../../protocols/grpc/client.ts';
 import { command } from '../../protocols/resp/harness.ts';
 import { examineTraces } from '../../trace/examine.ts';
 

@@ -1,8 +1,13 @@
 import test, { type ExecutionContext } from 'ava';
 import type { ConfigReport } from '../../../src/service/api/service.ts';
-import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../../cluster/processes.ts';
+import {
+  eventually,
+  freePorts,
+  type NodeProcess,
+  ProcessCluster,
+} from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { slowTest } from '../../extent.ts';
-import { quorate } from './quorate.ts';
 
 async function clusterOf(t: ExecutionContext, size: number) {
   const cluster = await ProcessCluster.start(size);

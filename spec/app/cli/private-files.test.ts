@@ -6,10 +6,10 @@ import { Readable } from 'node:stream';
 import test from 'ava';
 import { DirectoryArchive } from '../../../src/service/backup/archive/directory.ts';
 import { TraceFile } from '../../../src/service/trace/file.ts';
-import { LAUNCHER } from '../../built.ts';
+import { LAUNCHER } from '../../../testbed/built.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { serve } from '../../protocols/http/harness.ts';
-import { quorate } from './quorate.ts';
 
 // The commands inherit it.
 process.umask(0o002);

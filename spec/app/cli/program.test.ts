@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { BUILD } from '../../../src/base/observe/build.ts';
 import { MALLOC_SETTINGS } from '../../../src/base/runtime/node-command.ts';
-import { LAUNCHER, SOURCE_LAUNCHER } from '../../built.ts';
-import { eventually, freePorts, NodeProcess } from '../../cluster/processes.ts';
+import { LAUNCHER, SOURCE_LAUNCHER } from '../../../testbed/built.ts';
+import { eventually, freePorts, NodeProcess } from '../../../testbed/cluster/processes.ts';
 import { testOldNodeError } from '../../old-node.ts';
 
 async function run(args: readonly string[], environment: Readonly<Record<string, string>> = {}) {

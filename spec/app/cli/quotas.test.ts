@@ -1,7 +1,7 @@
 /** Idempotency keys, limits, `quorate quota` and `quorate hold`, on a single-node cluster. */
 import test from 'ava';
-import { ProcessCluster } from '../../cluster/processes.ts';
-import { quorate } from './quorate.ts';
+import { ProcessCluster } from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 
 const cluster = await ProcessCluster.start(1);
 test.after.always(() => cluster.dispose());

@@ -9,11 +9,11 @@ import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
 import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { INITIAL_SHARED_STATE, type StoreWrite } from '../../../src/consensus/store/store.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { cut, heal, type Machine, machines } from '../../consensus/membership/machines.ts';
 import { chosen, counterWrite, idOf, nothing, persist, writeOf } from '../../consensus/store/samples.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { backupOf, fileWith } from './backups.ts';
-import { quorate } from './quorate.ts';
 
 /** The commands run in this process, so the tests are serial and share the console. */
 let printed: string[] = [];

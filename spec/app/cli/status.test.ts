@@ -3,9 +3,14 @@ import { randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { eventually, type NodeProcess, ProcessCluster, toleratePauses } from '../../cluster/processes.ts';
+import {
+  eventually,
+  type NodeProcess,
+  ProcessCluster,
+  toleratePauses,
+} from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
-import { quorate } from './quorate.ts';
 
 toleratePauses();
 

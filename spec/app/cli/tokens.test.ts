@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { INVITATION_PATH } from '../../../src/consensus/transport/peer-routes.ts';
 import { hashOf, parseTokens } from '../../../src/service/auth/tokens.ts';
+import { freePorts, NodeProcess } from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { connectRaw } from '../../base/net/raw-client.ts';
-import { freePorts, NodeProcess } from '../../cluster/processes.ts';
-import { quorate } from './quorate.ts';
 
 async function fileOf(t: ExecutionContext) {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-tokens-'));

@@ -1,8 +1,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { eventually, type NodeProcess, ProcessCluster } from '../../cluster/processes.ts';
-import { quorate } from './quorate.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 
 test('top adds up the nodes that it can reach, and names the others', async (t) => {
   const cluster = await ProcessCluster.start(2);

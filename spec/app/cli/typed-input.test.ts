@@ -12,10 +12,10 @@ import { loadPolicies } from '../../../src/counter/policy/reload.ts';
 import { millisecondsIn } from '../../../src/counter/policy/syntax.ts';
 import { formatTokens, TokenReloader } from '../../../src/service/auth/tokens.ts';
 import { settingOptions } from '../../../src/service/settings.ts';
-import { LAUNCHER } from '../../built.ts';
+import { LAUNCHER } from '../../../testbed/built.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { serve } from '../../protocols/http/harness.ts';
 import { listOf } from '../../service/auth/access.ts';
-import { quorate } from './quorate.ts';
 
 const directory = await mkdtemp(join(tmpdir(), 'quorate-typed-'));
 test.after.always(() => rm(directory, { recursive: true }));

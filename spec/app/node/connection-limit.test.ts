@@ -11,7 +11,7 @@ process.constrainedMemory = () => MIN_MEMORY_BYTES;
 const { startNode } = await import('../../../src/app/node/node.ts');
 const { connectionsFor } = await import('../../../src/base/runtime/memory.ts');
 const { defaultSettings } = await import('../../../src/service/settings.ts');
-const { quorate } = await import('../cli/quorate.ts');
+const { quorate } = await import('../../../testbed/cluster/quorate.ts');
 
 const ANY_PORT = { host: '127.0.0.1', port: 0 };
 

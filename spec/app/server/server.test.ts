@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { type LogEntry, type ServerOptions, startNode } from '../../../src/app/server/index.ts';
+import { eventually, freePorts } from '../../../testbed/cluster/processes.ts';
 import { connectRaw } from '../../base/net/raw-client.ts';
-import { eventually, freePorts } from '../../cluster/processes.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { command } from '../../protocols/resp/harness.ts';
 

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Histogram } from '../../../src/base/observe/prometheus.ts';
 import { recordingDelay } from '../../../src/base/observe/timing.ts';
-import { eventually, type NodeProcess, ProcessCluster } from '../../cluster/processes.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../../testbed/cluster/processes.ts';
 
 test('event loop delay is the time by which a tick is late, and a stall counts once', (t) => {
   const delays = new Histogram();

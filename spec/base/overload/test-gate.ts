@@ -1,6 +1,6 @@
 import { RANKS } from '../../../src/base/limits.ts';
 import { Gate, type Ticket } from '../../../src/base/overload/gate.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 
 /** The real gate, with a manual clock and a record of its tickets. */
 export class TestGate extends Gate {

@@ -16,10 +16,10 @@ import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/connection
 import { Client, Pools } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import type { Tokens } from '../../../src/service/auth/tokens.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
+import { framed, hit } from '../../../testbed/grpc-client.ts';
 import { RESPONSE } from '../../app/cli/backups.ts';
 import { delayedWrites, type Intercept } from '../../app/node/test-service.ts';
-import { eventually } from '../../cluster/processes.ts';
-import { framed, hit } from '../../protocols/grpc/client.ts';
 import { serveGrpc } from '../../protocols/grpc/serve.ts';
 import { ask, connectRaw, post, serve } from '../../protocols/http/harness.ts';
 import { command, replies, serveResp } from '../../protocols/resp/harness.ts';

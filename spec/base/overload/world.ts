@@ -5,7 +5,7 @@
 import { RANKS, TICK_MS } from '../../../src/base/limits.ts';
 import { type Gate, MAX_SINGLE_COST, type QueueKind, type Ticket } from '../../../src/base/overload/gate.ts';
 import type { Holder } from '../../../src/base/overload/pool.ts';
-import { SeededRandom } from '../../history/random.ts';
+import { SeededRandom } from '../../../testbed/random.ts';
 
 /** Writes per millisecond. */
 export const CAPACITY = 3;

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { availableCores } from '../../../src/base/runtime/cores.ts';
 import { v8Flags } from '../../../src/base/runtime/node-command.ts';
-import { SOURCE_LAUNCHER } from '../../built.ts';
+import { SOURCE_LAUNCHER } from '../../../testbed/built.ts';
 
 /** The cores in a file system that has these cgroup memberships, and a quota in microseconds at `path`. */
 function coresWith(t: ExecutionContext, memberships: string, path: string, quota: number): number {

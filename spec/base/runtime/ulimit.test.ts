@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { isAddressSpaceLimited } from '../../../src/base/runtime/ulimit.ts';
-import { eventually, freePorts } from '../../cluster/processes.ts';
+import { eventually, freePorts } from '../../../testbed/cluster/processes.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { LINUX, needing } from '../../needs.ts';
 

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../../clients/js/src/quorate.ts';
-import { eventually, freePorts, ProcessCluster, toleratePauses } from '../../cluster/processes.ts';
+import { eventually, freePorts, ProcessCluster, toleratePauses } from '../../../testbed/cluster/processes.ts';
 import { createDirectory } from '../../consensus/store/temporary.ts';
 import { type Case, type Feature, ROWS, type Row } from './table.ts';
 

@@ -1,7 +1,7 @@
 /** The calls that the checker makes, and what each outcome promises about the counters. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Hold, Quorate, Unknown, Work } from '../../../clients/js/src/quorate.ts';
-import type { SeededRandom } from '../../history/random.ts';
+import type { SeededRandom } from '../../../testbed/random.ts';
 
 /** What a call has left on a counter in the end, in multiples of its unit. */
 export type Effect = `counted ${number}, held ${number}`;

@@ -2,8 +2,8 @@
 import { randomInt } from 'node:crypto';
 import { pathToFileURL } from 'node:url';
 import { Command } from 'commander';
-import { ProcessCluster } from '../../cluster/processes.ts';
-import { integer } from '../../command-line.ts';
+import { ProcessCluster } from '../../../testbed/cluster/processes.ts';
+import { integer } from '../../../testbed/command-line.ts';
 import { nodeFaultOf, runRound } from './round.ts';
 
 const { rounds, seed, client, outage } = new Command('client-checker')

@@ -1,6 +1,6 @@
 /** An unreliable network between a client and real nodes, in the form of a `fetch`. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { SeededRandom } from '../../history/random.ts';
+import type { SeededRandom } from '../../../testbed/random.ts';
 
 const FAULTS = [
   'request lost',

@@ -5,8 +5,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { ATTEMPT_TIMEOUT_MS } from '../../../clients/js/src/limits.ts';
 import { Quorate } from '../../../clients/js/src/quorate.ts';
-import type { ProcessCluster } from '../../cluster/processes.ts';
-import { SeededRandom } from '../../history/random.ts';
+import type { ProcessCluster } from '../../../testbed/cluster/processes.ts';
+import { SeededRandom } from '../../../testbed/random.ts';
 import { CALLS, type Claim, MAX, NOTHING } from './calls.ts';
 import { Network } from './network.ts';
 

@@ -6,8 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { hashOf } from '../../../src/service/auth/tokens.ts';
-import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../../cluster/processes.ts';
-import { SeededRandom } from '../../history/random.ts';
+import {
+  eventually,
+  freePorts,
+  type NodeProcess,
+  ProcessCluster,
+} from '../../../testbed/cluster/processes.ts';
+import { SeededRandom } from '../../../testbed/random.ts';
 import { Network } from '../checker/network.ts';
 import { startProxy } from '../checker/proxy.ts';
 import { hasGo, PYTHON, PYTHON_ENV } from '../toolchains.ts';

@@ -1,7 +1,7 @@
 /** What every client must do, whatever its language. README.md says how to run these against another one. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import type { Network } from '../checker/network.ts';
 import type { Command, Reply } from './driver.ts';
 

@@ -4,7 +4,7 @@ import { ISOLATION_GRACE_TICKS } from '../../../src/app/node/cluster-node.ts';
 import { TICK_MS } from '../../../src/base/limits.ts';
 import type { Membership } from '../../../src/consensus/cluster/membership.ts';
 import { dials } from '../../../src/consensus/transport/hello.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { cut, type Machine, machines } from './machines.ts';
 
 test.serial('the first increments of a new cluster wait for its links', async (t) => {

@@ -5,7 +5,7 @@ import { QUERY_PATH } from '../../../src/consensus/transport/peer-routes.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import type { Policies } from '../../../src/counter/policy/policies.ts';
 import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 
 const VALUE = '/counter/a/consistent_value';

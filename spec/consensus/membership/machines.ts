@@ -20,7 +20,7 @@ import { createHandler } from '../../../src/protocols/http/app.ts';
 import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import type { Settings } from '../../../src/service/settings.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { STOPPED_GAUGES } from '../cluster/clock.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 

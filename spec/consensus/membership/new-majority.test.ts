@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import test from 'ava';
 import { NEW_VOTERS_TICKS } from '../../../src/consensus/cluster/environment.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 
 /** Returns once `node` has entered the next epoch. It is frozen, so it has not invited the new members. */

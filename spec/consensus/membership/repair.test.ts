@@ -6,7 +6,7 @@ import { diagnose } from '../../../dashboard/health.ts';
 import { Model } from '../../../dashboard/model.ts';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
 import { INVITATION_PATH, QUERY_PATH } from '../../../src/consensus/transport/peer-routes.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 
 const membershipOf = ({ service }: Machine) => service?.node.membership;

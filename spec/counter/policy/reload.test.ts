@@ -6,7 +6,7 @@ import { LISTED_PER_TURN } from '../../../src/base/limits.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import { billingLoss, loadPolicies, PolicyReloader } from '../../../src/counter/policy/reload.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
-import { quorate } from '../../app/cli/quorate.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 import { tokensOf } from '../../service/auth/access.ts';

@@ -1,8 +1,8 @@
 import { fork } from 'node:child_process';
 import { Command, InvalidArgumentError } from 'commander';
-import { integer, named } from '../../command-line.ts';
+import { integer, named } from '../../../testbed/command-line.ts';
+import { missingForDelays } from '../../../testbed/network/network.ts';
 import { build, cleanUpOnInterrupt } from '../command.ts';
-import { missingForDelays } from '../network.ts';
 import type { Job } from './job.ts';
 import { type Layout, orders } from './layout.ts';
 import { type Row, SCENARIOS, type Scenario } from './scenarios.ts';

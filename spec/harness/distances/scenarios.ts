@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { metricsAt } from '../../../bench/load/metrics.ts';
 import { Quorate } from '../../../clients/js/src/quorate.ts';
+import { metricsAt } from '../../../testbed/cluster/metrics.ts';
 import type { Instance } from '../instance.ts';
 import { waits } from '../measures.ts';
 import { Traffic } from '../partial/traffic.ts';

@@ -1,8 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Command } from 'commander';
-import { integer, named } from '../../command-line.ts';
+import { integer, named } from '../../../testbed/command-line.ts';
+import { missing } from '../../../testbed/network/network.ts';
 import { build, cleanUpOnInterrupt, keep } from '../command.ts';
-import { missing } from '../network.ts';
 import { Site } from '../site.ts';
 import { compareCatchUps } from './catch-up.ts';
 import { BASELINE, FAULTS, type Fault } from './faults.ts';

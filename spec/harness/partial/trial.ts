@@ -1,8 +1,8 @@
 /** Applies one fault to a running cluster, observes it, and heals it. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { leaderAmong } from '../../../bench/load/metrics.ts';
-import { stolenSeconds } from '../../../bench/load/process-stats.ts';
 import type { ConfigReport } from '../../../src/service/api/service.ts';
+import { leaderAmong } from '../../../testbed/cluster/metrics.ts';
+import { stolenSeconds } from '../../../testbed/process-stats.ts';
 import type { Instance } from '../instance.ts';
 import { type Waits, waits } from '../measures.ts';
 import type { Site } from '../site.ts';

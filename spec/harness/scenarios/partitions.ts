@@ -1,5 +1,5 @@
+import type { Cut } from '../../../testbed/network/network.ts';
 import type { Instance } from '../instance.ts';
-import type { Cut } from '../network.ts';
 import type { Stage } from '../stage.ts';
 import { HOT, type Scenario } from './scenario.ts';
 

@@ -4,10 +4,10 @@ import { usageOf } from '../../../src/counter/limits/usage.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import { visibleValue } from '../../../src/counter/value.ts';
 import { SHOULD_RATE_LIMIT } from '../../../src/protocols/grpc/methods.ts';
+import { framed } from '../../../testbed/grpc-client.ts';
 import { delayedWrites, responding, type TestServiceOptions } from '../../app/node/test-service.ts';
 import { assignmentOf } from '../../counter/policy/assigned.ts';
 import { tokensOf } from '../../service/auth/access.ts';
-import { framed } from './client.ts';
 import { descriptor, rateLimitClient } from './rate-limit-client.ts';
 import { serveGrpc } from './serve.ts';
 

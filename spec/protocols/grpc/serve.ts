@@ -6,8 +6,8 @@ import { OPEN } from '../../../src/base/security/security.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../../src/protocols/grpc/server.ts';
 import { NO_TOKENS } from '../../../src/service/auth/access.ts';
 import { ProtocolMetrics } from '../../../src/service/statistics/metrics.ts';
+import { GrpcClient } from '../../../testbed/grpc-client.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../../app/node/test-service.ts';
-import { GrpcClient } from './client.ts';
 
 export async function serveGrpc(
   t: ExecutionContext,

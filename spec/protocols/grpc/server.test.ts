@@ -23,11 +23,11 @@ import { MAX_GRPC_HEALTH_BYTES, SHOULD_RATE_LIMIT } from '../../../src/protocols
 import { GRPC_SHARES_PER_TURN } from '../../../src/protocols/grpc/server.ts';
 import { OVERLOADED } from '../../../src/service/api/reasons.ts';
 import { Tokens } from '../../../src/service/auth/tokens.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
+import { framed, GrpcClient, hit } from '../../../testbed/grpc-client.ts';
 import { delayedWrites, responding } from '../../app/node/test-service.ts';
 import { authority, foreignAuthority, identity, securityOf } from '../../base/security/credentials.ts';
-import { eventually } from '../../cluster/processes.ts';
 import { ALL, listOf, tokensOf } from '../../service/auth/access.ts';
-import { framed, GrpcClient, hit } from './client.ts';
 import { serveGrpc } from './serve.ts';
 
 const test = ava.serial;

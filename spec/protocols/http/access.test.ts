@@ -5,7 +5,7 @@ import { WATCH_POLL_INTERVAL_TICKS } from '../../../src/app/node/watches.ts';
 import { Client } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { ALL, listOf, tokensOf } from '../../service/auth/access.ts';
 import { ask, connectRaw, get, post, serve, TO_NODE_HTTP } from './harness.ts';
 

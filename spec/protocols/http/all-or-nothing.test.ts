@@ -5,8 +5,8 @@ import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import { NOTHING } from '../../../src/counter/value.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { responding } from '../../app/node/test-service.ts';
-import { uuidAt } from '../../counter/uuids.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
 import { ask, serve } from './harness.ts';
 

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { mock } from 'node:test';
 import test from 'ava';
 import { MAX_CONCURRENT_DASHBOARD_QUERIES } from '../../../src/protocols/http/routes/dashboard.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { ask, serve } from './harness.ts';
 
 const HTML = { Accept: 'text/html,application/xhtml+xml,*/*;q=0.8' };

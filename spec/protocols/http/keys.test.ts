@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import type { OutgoingHttpHeaders } from 'node:http';
 import test from 'ava';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { responding } from '../../app/node/test-service.ts';
 import { FakeCluster } from '../../client/fake-cluster.ts';
-import { uuidAt } from '../../counter/uuids.ts';
 import { START, testBothPaths } from './both-paths.ts';
 import { ask, keyError, serve } from './harness.ts';
 

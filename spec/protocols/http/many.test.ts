@@ -13,9 +13,9 @@ import {
 } from '../../../src/base/limits.ts';
 import { slotToken } from '../../../src/service/api/slot.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { plain, responding } from '../../app/node/test-service.ts';
 import { trackedPages } from '../../app/node/tracked-pages.ts';
-import { uuidAt } from '../../counter/uuids.ts';
 import { runs } from '../../extent.ts';
 import { tokensOf } from '../../service/auth/access.ts';
 import { ask, serve } from './harness.ts';

@@ -1,5 +1,5 @@
 /** What identifies a request with a key or a hold's ID, and what its retry gets. */
-import { uuidAt } from '../../counter/uuids.ts';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { START, testBothPaths } from './both-paths.ts';
 
 const KEY = { 'Idempotency-Key': 'order 7' };

@@ -2,8 +2,8 @@ import test, { type ExecutionContext } from 'ava';
 import { MAX_PIPELINED } from '../../../src/base/limits.ts';
 import { SEE_RECOVERY } from '../../../src/consensus/membership/results.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { type Call, delayedWrites, responding } from '../../app/node/test-service.ts';
-import { uuidAt } from '../../counter/uuids.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
 test('pipelined commands get their replies in order, and identical increments are merged', async (t) => {

@@ -6,8 +6,8 @@ import { HIGHEST, LOWEST } from '../../../src/counter/limits/bounds.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
 import type { CounterCoreReply } from '../../../src/service/api/replies.ts';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
-import { uuidAt } from '../../counter/uuids.ts';
 import { clientOf, writesOf } from './in-process.ts';
 
 const OVERFLOW = '-ERR increment or decrement would overflow';

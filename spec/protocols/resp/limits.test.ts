@@ -15,10 +15,10 @@ import { OPEN } from '../../../src/base/security/security.ts';
 import { OPERATIONS_PER_SLICE } from '../../../src/protocols/resp/actions.ts';
 import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/connection.ts';
 import { WORK_PER_CONNECTION, WORK_PER_TURN } from '../../../src/protocols/resp/server.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import type { Intercept, TestService, TestServiceOptions } from '../../app/node/test-service.ts';
 import { plain } from '../../app/node/test-service.ts';
 import { rawClient } from '../../base/net/raw-client.ts';
-import { eventually } from '../../cluster/processes.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
 import { command, replies, serveResp } from './harness.ts';
 

@@ -1,9 +1,9 @@
 /** Runs the example sessions in docs/redis.md. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
+import { ProcessCluster } from '../../../testbed/cluster/processes.ts';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { connectRaw } from '../../base/net/raw-client.ts';
-import { ProcessCluster } from '../../cluster/processes.ts';
-import { uuidAt } from '../../counter/uuids.ts';
 import { command, serveResp } from './harness.ts';
 
 const text = readFileSync(new URL('../../../docs/redis.md', import.meta.url), 'utf8');

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test from 'ava';
 import { Redis } from 'ioredis';
-import { eventually, toleratePauses } from '../../cluster/processes.ts';
+import { eventually, toleratePauses } from '../../../testbed/cluster/processes.ts';
 import { createDirectory } from '../../consensus/store/temporary.ts';
 import { slow } from '../../extent.ts';
 import { needing } from '../../needs.ts';

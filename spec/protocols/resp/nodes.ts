@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { configOf, freePorts, NodeProcess } from '../../cluster/processes.ts';
+import { configOf, freePorts, NodeProcess } from '../../../testbed/cluster/processes.ts';
 import { createDirectory } from '../../consensus/store/temporary.ts';
 
 interface RedisNode {

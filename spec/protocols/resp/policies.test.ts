@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { hashOf } from '../../../src/service/auth/tokens.ts';
-import { eventually, type NodeProcess, toleratePauses } from '../../cluster/processes.ts';
+import { eventually, type NodeProcess, toleratePauses } from '../../../testbed/cluster/processes.ts';
 import { createDirectory } from '../../consensus/store/temporary.ts';
 import { RedisCluster } from './nodes.ts';
 

@@ -14,8 +14,8 @@ import {
   parseSequence,
   plainKey,
 } from '../../../src/service/api/keys.ts';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { add } from '../../counter/operations.ts';
-import { uuidAt } from '../../counter/uuids.ts';
 
 const NOW = 1_798_000_000_000;
 const UUID = uuidAt(NOW, 0xabc);

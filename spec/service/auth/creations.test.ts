@@ -8,7 +8,7 @@ import { type KeyName, parseSequence, plainKey } from '../../../src/service/api/
 import type { Client } from '../../../src/service/auth/access.ts';
 import type { Allowance } from '../../../src/service/auth/allowances.ts';
 import { metered, ProtocolMetrics } from '../../../src/service/statistics/metrics.ts';
-import { uuidAt } from '../../counter/uuids.ts';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { ApiCluster, all, COMMIT, EXTEND, keyed, keyOf, onHold, part, place, VOID } from '../api/cluster.ts';
 import { tokensOf } from './access.ts';
 

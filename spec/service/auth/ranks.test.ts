@@ -8,8 +8,8 @@ import { ConnectionLimits } from '../../../src/base/overload/connection-limits.t
 import type { Request, Result } from '../../../src/service/api/execute.ts';
 import type { Client } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { apiOf, type Call, TestService } from '../../app/node/test-service.ts';
-import { eventually } from '../../cluster/processes.ts';
 import { ask, connectRaw, get, serve } from '../../protocols/http/harness.ts';
 import { listOf, tokensOf } from './access.ts';
 

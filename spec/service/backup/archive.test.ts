@@ -12,7 +12,7 @@ import { DirectoryArchive } from '../../../src/service/backup/archive/directory.
 import { prune } from '../../../src/service/backup/archive/prune.ts';
 import { BackupParser, InvalidBackup } from '../../../src/service/backup/file.ts';
 import { bucketIn } from '../../../src/service/settings.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { idOf } from '../../consensus/store/samples.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { exported } from '../../protocols/http/harness.ts';

@@ -5,7 +5,7 @@ import test from 'ava';
 import { type Chain, chainsOf } from '../../../src/service/backup/archive/archive.ts';
 import { seemsIntact } from '../../../src/service/backup/archive/chain.ts';
 import { ChangedRows } from '../../../src/service/backup/changes.ts';
-import { eventually } from '../../cluster/processes.ts';
+import { eventually } from '../../../testbed/cluster/processes.ts';
 import { chosen, counterWrite, writeOf } from '../../consensus/store/samples.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { MemoryArchive, storeId } from './archives.ts';

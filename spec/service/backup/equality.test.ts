@@ -19,10 +19,10 @@ import {
   recordOf,
   restoredValue,
 } from '../../../src/service/backup/records.ts';
+import { SeededRandom } from '../../../testbed/random.ts';
 import { SETTLE_TICKS, TestCluster } from '../../consensus/engine/test-cluster.ts';
 import { withClosedDays } from '../../counter/old-customer.ts';
 import { seeds } from '../../extent.ts';
-import { SeededRandom } from '../../history/random.ts';
 import { ApiCluster, all, COMMIT, faulty, keyed, onHold, part, place, VOID } from '../api/cluster.ts';
 import { ChainWriter, latestRecords, MemoryArchive, storeId } from './archives.ts';
 

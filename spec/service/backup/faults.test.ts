@@ -1,8 +1,8 @@
 /** Whenever a node reports a healthy backup as of T, a restore has every write that got a 200 before T. */
 import type { Readable } from 'node:stream';
 import test from 'ava';
+import { SeededRandom } from '../../../testbed/random.ts';
 import { seeds } from '../../extent.ts';
-import { SeededRandom } from '../../history/random.ts';
 import { MemoryArchive } from './archives.ts';
 import { BackedUpCluster, NODES, restoredFrom } from './backed-up.ts';
 

@@ -14,11 +14,11 @@ import { connectionsFor } from '../../../src/service/backup/archive/bucket/conne
 import { whyDeletedFilesStay } from '../../../src/service/backup/archive/bucket/versions.ts';
 import { openArchive, openToRestore } from '../../../src/service/backup/archive/open.ts';
 import { BucketArchive } from '../../../src/service/backup/archive/s3.ts';
+import { CREDENTIALS, hasSeaweedFs, ROTATED, S3Server, useEnvironment } from '../../../testbed/bucket.ts';
+import { eventually, freePorts } from '../../../testbed/cluster/processes.ts';
 import { authority, identity } from '../../base/security/credentials.ts';
-import { eventually, freePorts } from '../../cluster/processes.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { needing } from '../../needs.ts';
-import { CREDENTIALS, hasSeaweedFs, ROTATED, S3Server, useEnvironment } from './bucket.ts';
 import { failure, SLOW_DOWN, StrictBucket } from './strict-bucket.ts';
 
 const s3Test = needing({ SeaweedFS: hasSeaweedFs }, test.serial);

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import type { Archive } from '../../../src/service/backup/archive/archive.ts';
 import { openArchive, openToRestore } from '../../../src/service/backup/archive/open.ts';
-import { useEnvironment } from './bucket.ts';
+import { useEnvironment } from '../../../testbed/bucket.ts';
 
 async function archiveAt(t: ExecutionContext, respond: RequestListener): Promise<Archive> {
   const server = createServer(respond).listen(0, '127.0.0.1');

@@ -4,8 +4,8 @@ import os from 'node:os';
 import { mock } from 'node:test';
 import test from 'ava';
 import { openArchive } from '../../../src/service/backup/archive/open.ts';
-import { freePorts } from '../../cluster/processes.ts';
-import { useEnvironment } from './bucket.ts';
+import { useEnvironment } from '../../../testbed/bucket.ts';
+import { freePorts } from '../../../testbed/cluster/processes.ts';
 
 const [closedPort] = await freePorts(1);
 useEnvironment({

@@ -18,7 +18,7 @@ import { buffer } from 'node:stream/consumers';
 import { S3 } from '@aws-sdk/client-s3';
 import type { ExecutionContext } from 'ava';
 import type { KeyPair } from '../../../src/app/cli/certificates.ts';
-import { CREDENTIALS, type S3Server, useEnvironment } from './bucket.ts';
+import { CREDENTIALS, type S3Server, useEnvironment } from '../../../testbed/bucket.ts';
 
 export interface Call {
   readonly method: string;

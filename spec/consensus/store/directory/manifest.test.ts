@@ -9,8 +9,8 @@ import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore, withStoredSnapshot } from '../../../../src/consensus/store/repair/offline.ts';
 import { openOrRepair } from '../../../../src/consensus/store/repair/repair.ts';
 import { COUNTER_MACHINE as machine } from '../../../../src/counter/machine.ts';
+import { damageCounter } from '../../../../testbed/cluster/damaging.ts';
 import { sized } from '../../../extent.ts';
-import { damageCounter } from '../damaging.ts';
 import { chosen, counterWrite, persist, sharedAt, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
 

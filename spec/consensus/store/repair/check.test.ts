@@ -14,7 +14,7 @@ import { entryKey, INITIAL_SHARED_STATE } from '../../../../src/consensus/store/
 import { encodeContent } from '../../../../src/counter/entries/entry.ts';
 import { rejectedHold } from '../../../../src/counter/holds/holds.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
-import { quorate } from '../../../app/cli/quorate.ts';
+import { quorate } from '../../../../testbed/cluster/quorate.ts';
 import { allPendingOf, chosen, counterWrite, idOf, pending, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
 

@@ -18,8 +18,8 @@ import { openOrRepair, type RepairOptions } from '../../../../src/consensus/stor
 import { MIN_RESERVE_BYTES } from '../../../../src/consensus/store/space/space.ts';
 import type { StoreWrite } from '../../../../src/consensus/store/store.ts';
 import { COUNTER_MACHINE as machine } from '../../../../src/counter/machine.ts';
-import { quorate } from '../../../app/cli/quorate.ts';
-import { damageCounter } from '../damaging.ts';
+import { damageCounter } from '../../../../testbed/cluster/damaging.ts';
+import { quorate } from '../../../../testbed/cluster/quorate.ts';
 import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { allPendingOf, chosen, counterWrite, nothing, pending, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';

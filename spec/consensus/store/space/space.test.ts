@@ -9,7 +9,7 @@ import { JOURNAL_BYTES } from '../../../../src/consensus/store/journal/journal.t
 import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { Space } from '../../../../src/consensus/store/space/space.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
-import { eventually } from '../../../cluster/processes.ts';
+import { eventually } from '../../../../testbed/cluster/processes.ts';
 import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { chosen, counterWrite, deletion, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';

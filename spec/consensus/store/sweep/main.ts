@@ -12,7 +12,7 @@ import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { deserialize, serialize } from 'node:v8';
 import { DATA_FILE } from '../../../../src/consensus/store/lmdb-store.ts';
-import { SeededRandom } from '../../../history/random.ts';
+import { SeededRandom } from '../../../../testbed/random.ts';
 import { createDirectory } from '../temporary.ts';
 import { DAMAGES, pagesOf } from './pages.ts';
 import { createTemplate, type Trial, trialsOn } from './trial.ts';

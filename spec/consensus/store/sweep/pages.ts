@@ -1,6 +1,6 @@
 /** Finds the pages of an LMDB file, and damages them. For the offsets, see src/consensus/store/verification/data-file.ts. */
 import { closeSync, openSync, writeSync } from 'node:fs';
-import type { SeededRandom } from '../../../history/random.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
 
 export const PAGE = 4_096;
 export const SECTOR = 512;

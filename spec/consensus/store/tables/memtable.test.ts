@@ -1,7 +1,7 @@
 import test from 'ava';
 import { EncodedKey, Memtable } from '../../../../src/consensus/store/tables/memtable.ts';
 import { ROWS_PER_RUN } from '../../../../src/consensus/store/tables/sorted-rows.ts';
-import { SeededRandom } from '../../../history/random.ts';
+import { SeededRandom } from '../../../../testbed/random.ts';
 
 const byBytes = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
 

@@ -12,9 +12,9 @@ import { entryKey, type NodeStore, type Snapshot } from '../../../../src/consens
 import { encodeContent } from '../../../../src/counter/entries/entry.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { restoredContent } from '../../../../src/service/backup/records.ts';
+import { SeededRandom } from '../../../../testbed/random.ts';
 import { RESPONSE } from '../../../app/cli/backups.ts';
 import { seeds, sized } from '../../../extent.ts';
-import { SeededRandom } from '../../../history/random.ts';
 import * as samples from '../samples.ts';
 import { createDirectory, temporaryDirectory } from '../temporary.ts';
 

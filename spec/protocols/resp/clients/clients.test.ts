@@ -8,9 +8,9 @@ import { GlideClusterClient, Logger } from '@valkey/valkey-glide';
 import test from 'ava';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
-import type { NodeProcess } from '../../../cluster/processes.ts';
-import { eventually } from '../../../cluster/processes.ts';
-import { uuidAt } from '../../../counter/uuids.ts';
+import type { NodeProcess } from '../../../../testbed/cluster/processes.ts';
+import { eventually } from '../../../../testbed/cluster/processes.ts';
+import { uuidAt } from '../../../../testbed/uuids.ts';
 import { needing } from '../../../needs.ts';
 import { RedisCluster } from '../nodes.ts';
 

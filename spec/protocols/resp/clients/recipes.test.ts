@@ -14,7 +14,7 @@ import {
   ProcessCluster,
   REDIS_HOST,
   redisFlags,
-} from '../../../cluster/processes.ts';
+} from '../../../../testbed/cluster/processes.ts';
 import { temporaryDirectory } from '../../../consensus/store/temporary.ts';
 import { blocksOf } from '../../../markdown.ts';
 import { needing, succeeds } from '../../../needs.ts';

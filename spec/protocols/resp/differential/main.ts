@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
-import { freePorts } from '../../../cluster/processes.ts';
+import { freePorts } from '../../../../testbed/cluster/processes.ts';
 import { createDirectory } from '../../../consensus/store/temporary.ts';
 import { RedisCluster } from '../nodes.ts';
 import { Client } from './client.ts';

@@ -1,6 +1,6 @@
 /** Generates random sequences of commands from a seed. */
 import { hash } from 'node:crypto';
-import { SeededRandom } from '../../../history/random.ts';
+import { SeededRandom } from '../../../../testbed/random.ts';
 import { AVOIDED } from './differences.ts';
 import { COMMANDS, SCRIPTS } from './grammar.ts';
 

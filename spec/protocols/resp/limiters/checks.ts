@@ -1,6 +1,6 @@
 /** The checks that every rate limiter gets, whichever language it is written in. */
-import { leaderAmong } from '../../../../bench/load/metrics.ts';
-import { eventually, type NodeProcess } from '../../../cluster/processes.ts';
+import { leaderAmong } from '../../../../testbed/cluster/metrics.ts';
+import { eventually, type NodeProcess } from '../../../../testbed/cluster/processes.ts';
 import type { RedisCluster } from '../nodes.ts';
 
 /** One instance of an application that uses a rate limiter. */

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import type { Express } from 'express';
 import { type Cluster, Redis } from 'ioredis';
-import { eventually } from '../../../cluster/processes.ts';
+import { eventually } from '../../../../testbed/cluster/processes.ts';
 import { blocksOf } from '../../../markdown.ts';
 import { RedisCluster } from '../nodes.ts';
 

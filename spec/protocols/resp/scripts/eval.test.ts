@@ -3,7 +3,7 @@ import test from 'ava';
 import { MAX_WAITING } from '../../../../src/base/limits.ts';
 import { scriptOf } from '../../../../src/protocols/resp/scripts/cache.ts';
 import type { Client } from '../../../../src/service/auth/access.ts';
-import { eventually } from '../../../cluster/processes.ts';
+import { eventually } from '../../../../testbed/cluster/processes.ts';
 import { ALL, listOf, tokensOf } from '../../../service/auth/access.ts';
 import { replies } from '../harness.ts';
 import { writesOf } from '../in-process.ts';

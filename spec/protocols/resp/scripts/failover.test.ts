@@ -1,7 +1,7 @@
 /** The script cache of real nodes, over their links. */
 import test from 'ava';
 import { scriptOf } from '../../../../src/protocols/resp/scripts/cache.ts';
-import { eventually } from '../../../cluster/processes.ts';
+import { eventually } from '../../../../testbed/cluster/processes.ts';
 import { RedisCluster } from '../nodes.ts';
 import { connectTo } from './cluster.ts';
 

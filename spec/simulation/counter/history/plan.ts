@@ -1,6 +1,6 @@
 import { MAX_CLOCK_SKEW_MS } from '../../../../src/base/limits.ts';
 import type { NodeId } from '../../../../src/consensus/paxos/ballot.ts';
-import type { SeededRandom } from '../../../history/random.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
 import type { Step } from '../../steps.ts';
 import { drawFaultRates, FAULTS, named } from '../../swarm.ts';
 import { type FaultRates, rng } from '../../world.ts';

@@ -7,7 +7,7 @@ import { DELETE } from '../../../../src/counter/ops/delete.ts';
 import { plainKey, withKey } from '../../../../src/service/api/keys.ts';
 import type { CounterCoreReply } from '../../../../src/service/api/replies.ts';
 import type { CounterCore } from '../../../../src/service/counter-core.ts';
-import type { SeededRandom } from '../../../history/random.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
 import { describeValue } from '../../journal.ts';
 import { readSnapshot, type SnapshotResult } from '../../snapshot.ts';
 import { Violation } from '../../violation.ts';

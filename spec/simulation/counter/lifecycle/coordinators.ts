@@ -13,7 +13,7 @@ import { withKey } from '../../../../src/service/api/keys.ts';
 import { type Reasons, resultOf } from '../../../../src/service/api/reasons.ts';
 import { backupOf } from '../../../../src/service/backup/export.ts';
 import { isEntry } from '../../../../src/service/backup/records.ts';
-import type { SeededRandom } from '../../../history/random.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
 import { viewOf } from '../../../service/api/cluster.ts';
 import { Violation } from '../../violation.ts';
 import type { CounterCluster, CounterHost } from '../cluster.ts';

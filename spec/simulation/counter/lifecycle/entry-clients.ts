@@ -13,8 +13,8 @@ import {
   plainKey,
   withKey,
 } from '../../../../src/service/api/keys.ts';
-import { uuidAt } from '../../../counter/uuids.ts';
-import type { SeededRandom } from '../../../history/random.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
+import { uuidAt } from '../../../../testbed/uuids.ts';
 import { Violation } from '../../violation.ts';
 import type { CounterCluster, CounterHost } from '../cluster.ts';
 import type { Clients, LifecycleWorld } from './clients.ts';

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../../src/consensus/paxos/ballot.ts';
 import { RECOVERY_DELAY_TICKS } from '../../../../src/service/api/recovery.ts';
-import type { RandomState, SeededRandom } from '../../../history/random.ts';
+import type { RandomState, SeededRandom } from '../../../../testbed/random.ts';
 import { changes } from '../../changes.ts';
 import { FAULT_PHASE_MS } from '../../plan.ts';
 import type { Step } from '../../steps.ts';

@@ -10,7 +10,7 @@ import { registerMachine } from '../../../../src/consensus/register/machine.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import type { CounterState, CounterTypes } from '../../../../src/counter/state/state.ts';
 import { visibleValue } from '../../../../src/counter/value.ts';
-import type { SeededRandom } from '../../../history/random.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
 import { EventQueue } from '../../agenda.ts';
 import { finishChanges, settle, waitUntil } from '../../convergence.ts';
 import { EPOCH } from '../../host.ts';

@@ -1,8 +1,8 @@
 import type { Operation } from '../../../../src/counter/operation.ts';
 import { DELETE } from '../../../../src/counter/ops/delete.ts';
 import { ScriptCaller, type ScriptOutcome } from '../../../../src/protocols/resp/scripts/runner.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
 import { add } from '../../../counter/operations.ts';
-import type { SeededRandom } from '../../../history/random.ts';
 import { waitUntil } from '../../convergence.ts';
 import { Violation } from '../../violation.ts';
 import type { CounterCluster, CounterHost, CounterProcess } from '../cluster.ts';

@@ -24,7 +24,7 @@ import { resultOf, unavailable } from '../../../../src/service/api/reasons.ts';
 import type { NodeService } from '../../../../src/service/api/service.ts';
 import { type Client, NO_TOKENS } from '../../../../src/service/auth/access.ts';
 import { ScriptMetrics } from '../../../../src/service/statistics/metrics.ts';
-import type { SeededRandom } from '../../../history/random.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
 import type { CounterCluster, CounterHost, CounterProcess } from '../cluster.ts';
 import type { Clients, LifecycleWorld } from './clients.ts';
 import { REASONS } from './coordinators.ts';

@@ -1,5 +1,5 @@
 /** Faults that stay in place. */
-import type { SeededRandom } from '../../../history/random.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
 import { describeValue } from '../../journal.ts';
 import { INTACT, type Machine, type Site, type Wire } from './site.ts';
 

@@ -3,7 +3,7 @@
 import { majority } from '../../../../src/consensus/paxos/environment.ts';
 import type { MoveResult } from '../../../../src/consensus/sync/placement.ts';
 import { int64Add } from '../../../../src/counter/ops/add.ts';
-import type { SeededRandom } from '../../../history/random.ts';
+import type { SeededRandom } from '../../../../testbed/random.ts';
 import { keyed, keyOf } from '../../../service/api/cluster.ts';
 import type { AnyPlan, Observer, Report, Simulation } from '../../simulation.ts';
 import { must, Violation } from '../../violation.ts';

@@ -1,4 +1,4 @@
-import { eventually } from '../../spec/cluster/processes.ts';
+import { eventually } from './processes.ts';
 
 /** Reads a node's metrics, and returns a lookup of those without labels. */
 export async function metricsAt(url: string): Promise<(name: string) => number | undefined> {

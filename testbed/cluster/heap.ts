@@ -2,7 +2,7 @@
  * Measures the memory that a node retains. Its resident size can't show a leak, because it keeps rising for as long as V8
  * compiles code and enlarges its heap. Nodes have no such feature of their own, so the probe is preloaded into them.
  */
-import { NodeProcess } from '../../spec/cluster/processes.ts';
+import { NodeProcess } from './processes.ts';
 
 /** How often to measure during a run. Each measurement pauses the node for a full garbage collection. */
 export const HEAP_SAMPLES = 24;

@@ -1,10 +1,10 @@
 /** Three real nodes, and the ways in which one of them can be bad. */
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { leaderAmong } from '../../bench/load/metrics.ts';
+import { leaderAmong } from '../cluster/metrics.ts';
 import { eventually, NodeProcess, ProcessCluster } from '../cluster/processes.ts';
-import type { Scope } from '../cluster/proxies.ts';
 import type { Injected } from './inject.ts';
+import type { Scope } from './proxies.ts';
 
 export async function startCluster(
   scope: Scope,

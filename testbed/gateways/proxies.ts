@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from './processes.ts';
+import { freePorts } from '../cluster/processes.ts';
 
 /** A test or a benchmark. When it ends, it calls the functions in reverse order. */
 export interface Scope {

@@ -7,8 +7,6 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MALLOC_SETTINGS } from '../../src/base/runtime/node-command.ts';
 import { LAUNCHER } from '../built.ts';
-import type { Operation } from '../history/operation.ts';
-import { examineTraces } from '../trace/examine.ts';
 
 const POLL_MS = 10;
 /** The pause between attempts, as a share of the time waited so far: the awaited process may need the CPU. */
@@ -274,6 +272,14 @@ export function toleratePauses(): void {
 /** Either the same flags for all nodes, or a function of each node's port. */
 type Flags = readonly string[] | ((port: number) => readonly string[]);
 
+/** Returns the violations in a cluster's trace files. The trace of a node that was killed may end early. */
+export type TraceCheck = (files: readonly string[], wasKilled: boolean) => string[];
+
+interface Traces {
+  readonly files: readonly string[];
+  readonly check: TraceCheck;
+}
+
 /** Nodes on loopback, with their data in a temporary directory. */
 export class ProcessCluster {
   /** Every node that was started, whether or not it is a member. */
@@ -281,33 +287,31 @@ export class ProcessCluster {
   readonly directory: string;
   readonly #flags: Flags;
   /** Null if tracing is off, or the traces no longer cover all events. */
-  #traces: readonly string[] | null;
+  #traces: Traces | null;
 
-  private constructor(
-    nodes: NodeProcess[],
-    directory: string,
-    flags: Flags,
-    traces: readonly string[] | null,
-  ) {
+  private constructor(nodes: NodeProcess[], directory: string, flags: Flags, traces: Traces | null) {
     this.nodes = nodes;
     this.directory = directory;
     this.#flags = flags;
     this.#traces = traces;
   }
 
-  /** Starts nodes without configuring them. `before` has a shell command for each to run before every start. */
+  /**
+   * Starts nodes without configuring them. With `check`, they write traces, which must pass it in the end. `before` has a shell
+   * command for each to run before every start.
+   */
   static async spawn(
     size: number,
     flags: Flags = [],
-    isTraced = false,
+    check: TraceCheck | false = false,
     program = NodeProcess.defaultProgram,
     before: readonly string[] = [],
   ): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-'));
     const ports = await freePorts(size);
-    const traces = isTraced ? ports.map((port) => join(directory, `${port}.ndjson`)) : null;
+    const traces = check ? { files: ports.map((port) => join(directory, `${port}.ndjson`)), check } : null;
     const nodes = ports.map((port, index) => {
-      const trace = traces?.[index];
+      const trace = traces?.files[index];
       const traced = trace === undefined ? [] : ['--trace', trace];
       return new NodeProcess(
         String(index + 1),
@@ -326,10 +330,10 @@ export class ProcessCluster {
   static async start(
     size: number,
     flags: Flags = [],
-    isTraced = false,
+    check: TraceCheck | false = false,
     program = NodeProcess.defaultProgram,
   ): Promise<ProcessCluster> {
-    return (await ProcessCluster.spawn(size, flags, isTraced, program)).configure();
+    return (await ProcessCluster.spawn(size, flags, check, program)).configure();
   }
 
   /** Posts the initial configuration, and waits until all nodes are ready. */
@@ -386,23 +390,17 @@ export class ProcessCluster {
   /** Removes the node's data, as if its disk were lost. */
   async lose(node: NodeProcess): Promise<void> {
     await rm(this.home(node), { recursive: true });
-    const isNew = (await stat(this.#traces?.[this.nodes.indexOf(node)] ?? '').catch(() => null))?.size === 0;
+    const isNew =
+      (await stat(this.#traces?.files[this.nodes.indexOf(node)] ?? '').catch(() => null))?.size === 0;
     // The trace checker does not model lost disks.
     if (!isNew) this.#traces = null;
   }
 
-  /**
-   * Stops all nodes, checks their traces against the protocol's rules and `operations` against the traces, and returns the
-   * violations.
-   */
-  async examineTraces(operations: readonly Operation[] = []): Promise<string[]> {
+  /** Stops all nodes, and returns the violations in their traces. `check` replaces the one that the cluster was started with. */
+  async examineTraces(check?: TraceCheck): Promise<string[]> {
     const codes = await Promise.all(this.nodes.map((node) => node.stop('SIGTERM')));
     if (this.#traces === null) return [];
-    const violations = examineTraces(
-      this.#traces,
-      operations,
-      codes.some((code) => code === null),
-    );
+    const violations = (check ?? this.#traces.check)(this.#traces.files, codes.includes(null));
     this.#traces = null;
     return violations;
   }
@@ -410,7 +408,7 @@ export class ProcessCluster {
   async dispose(): Promise<void> {
     for (const node of this.nodes) node.signal('SIGCONT');
     await Promise.all(this.nodes.map((node) => node.stop('SIGKILL')));
-    const violations = this.#traces === null ? [] : examineTraces(this.#traces, [], true);
+    const violations = this.#traces?.check(this.#traces.files, true) ?? [];
     await rm(this.directory, { recursive: true, force: true });
     if (violations.length > 0) throw new Error(violations.join('\n'));
   }

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
-import { LAUNCHER } from '../../built.ts';
+import { LAUNCHER } from '../built.ts';
 
 export async function quorate(...args: readonly string[]) {
   const child = spawn(process.execPath, [LAUNCHER, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { quorate } from '../../spec/app/cli/quorate.ts';
 import { withResource } from '../resources.ts';
+import { quorate } from './quorate.ts';
 
 export interface Tokens {
   /** The flags that make a node use it. */

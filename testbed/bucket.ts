@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { devNull, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
-import { eventually, freePorts } from '../../cluster/processes.ts';
+import { eventually, freePorts } from './cluster/processes.ts';
 
 export const hasSeaweedFs = spawnSync('weed', ['version']).status === 0;
 

@@ -6,8 +6,8 @@ import {
   type SecureClientSessionOptions,
 } from 'node:http2';
 import { status } from '@grpc/grpc-js';
-import { HEALTH_CHECK, SHOULD_RATE_LIMIT } from '../../../src/protocols/grpc/methods.ts';
-import type { RateLimitResponse } from '../../../src/protocols/grpc/rate-limit.ts';
+import { HEALTH_CHECK, SHOULD_RATE_LIMIT } from '../src/protocols/grpc/methods.ts';
+import type { RateLimitResponse } from '../src/protocols/grpc/rate-limit.ts';
 
 export interface Reply {
   /** Such as `OK` or `UNAVAILABLE`. It is `RESET` if the stream closed without a status. */

@@ -2,8 +2,8 @@
 import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { withResource } from '../resources.ts';
+import { eventually, type NodeProcess } from './processes.ts';
 
 export class PolicyFile {
   /** The flags that make a node load this file. */

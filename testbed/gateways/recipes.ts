@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { eventually, freePorts } from '../cluster/processes.ts';
-import { PROXIES, type ProxyProgram, runProxy, type Scope } from '../cluster/proxies.ts';
+import { PROXIES, type ProxyProgram, runProxy, type Scope } from './proxies.ts';
 
 /** The hourly limit in every recipe. */
 export const LIMIT = 100;

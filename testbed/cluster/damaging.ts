@@ -1,9 +1,9 @@
 /** Damages the store of a stopped node in a way that LMDB itself doesn't notice. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
-import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
-import { nothing, persist } from './samples.ts';
+import { promisify } from 'node:util';
+import { openLmdbStore } from '../../src/consensus/store/lmdb-store.ts';
+import { COUNTER_MACHINE } from '../../src/counter/machine.ts';
 
 /** LMDB stores the size of a value 8 bytes before its key. This size tells a witness from its record. */
 const WITNESS_BYTES = 4;
@@ -16,7 +16,9 @@ export async function checkpointAll(directory: string): Promise<void> {
     durability: 'disk',
     journalBytes: 1,
   });
-  for (const _ of [1, 2, 3]) await persist(store, { ...nothing, shared: store.shared() });
+  const write = promisify(store.write.bind(store));
+  for (const _ of [1, 2, 3])
+    await write({ counters: [], allPending: [], shared: store.shared(), membership: null });
   await store.close();
 }
 

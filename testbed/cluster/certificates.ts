@@ -5,9 +5,9 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, setDefaultCACertificates } from 'node:tls';
-import { quorate } from '../../spec/app/cli/quorate.ts';
-import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { withResource } from '../resources.ts';
+import { eventually, type NodeProcess } from './processes.ts';
+import { quorate } from './quorate.ts';
 
 const HOST = '127.0.0.1';
 
