@@ -19,7 +19,7 @@ const EXTENDED = [
   'spec/billing/*.test.ts',
   'spec/challenge/artifact.test.ts',
   'spec/client/{adapters,checker,cluster,jobs,middleware,package,plans,python-and-go,runtimes}.test.ts',
-  'spec/client/scenarios/*.test.ts',
+  'spec/client/{billing,scenarios}/*.test.ts',
   'spec/cluster/!(many).test.ts',
   'spec/compatibility/*.test.ts',
   'spec/consensus/{assertions,standalone}.test.ts',

@@ -171,7 +171,8 @@ test.serial('the policy files in docs/policies.md are valid', (t) => {
 test.serial('each program in clients/js/README.md prints what its comments say', async (t) => {
   const blocks = blocksOf(withPorts(read('clients/js/README.md'), Array(3).fill(clusterPort)), 'js');
   // spec/client/package.test.ts runs the program that needs TLS, and the shell commands.
-  for (const block of blocks.filter((one) => !one.includes('https://'))) {
+  // spec/client/billing/javascript.test.ts runs the server.
+  for (const block of blocks.filter((one) => !/https:\/\/|app\.listen/.test(one))) {
     const program = block.replace(
       /'quorate-client(?:\/([\w-]+))?'/g,
       (_, entry = 'quorate') => `'./clients/js/src/${entry}.ts'`,

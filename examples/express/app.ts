@@ -1,5 +1,6 @@
 /** An API with a plan for each customer. Any number of copies of this app share the same limits. */
 import type { AddressInfo } from 'node:net';
+import { setTimeout } from 'node:timers/promises';
 import express from 'express';
 // In your own project, import from 'quorate-client'.
 import { Quorate } from '../../clients/js/src/quorate.ts';
@@ -45,5 +46,10 @@ const server = app.listen(Number(PORT), '127.0.0.1', (error) => {
   console.log(`Listening on http://127.0.0.1:${(server.address() as AddressInfo).port}`);
 });
 
-// Deliver the commits that an outage has delayed.
-process.once('SIGTERM', () => server.close(() => quorate.flush({ signal: AbortSignal.timeout(20_000) })));
+// A stream can outlast any grace period, so the last commits must not depend on the end of all requests.
+process.once('SIGTERM', async () => {
+  await Promise.race([new Promise((resolve) => server.close(resolve)), setTimeout(10_000)]);
+  server.closeAllConnections();
+  await quorate.flush({ signal: AbortSignal.timeout(10_000) });
+  process.exit();
+});

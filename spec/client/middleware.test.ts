@@ -308,7 +308,7 @@ for (const framework of Object.keys(FRAMEWORKS)) {
     }
   });
 
-  test.serial(`${framework}: on-success charges only for a response below 400`, async (t) => {
+  test.serial(`${framework}: on-success charges only for a successful response`, async (t) => {
     const [quorate, name] = [clientOf(), `api:settled ${framework}`];
     const app = await appOf(t, framework, quorate, { charge: 'on-success', cost: 4 });
     const sequence = [

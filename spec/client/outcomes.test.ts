@@ -95,7 +95,7 @@ test("addAll starts over with a new key after an abort, but never replaces a cal
     [true, true, false],
   );
   await t.throwsAsync(respondingWith(...responses).quorate.addAll(COUNTERS, { key: 'k' }), {
-    name: 'NotCounted',
+    name: 'Contention',
     code: 'request-aborted',
   });
 });

@@ -276,11 +276,12 @@ test.serial('all requests of a call share its timeout', async (t) => {
   const responses = [failed('ECONNRESET'), slowly('out-of-bounds')];
   const holding = scripted((one) => (responses.shift() ?? silent)(one), { timeout: 500 }).quorate;
   const aborting = scripted(slowly('request-aborted'), { timeout: 500 }).quorate;
-  for (const call of [() => holding.hold('c', 1), () => aborting.addAll([{ name: 'c', amount: 1 }])]) {
-    const from = now;
-    await t.throwsAsync(later<unknown>(call()), { instanceOf: Unknown });
-    t.is(now - from, 500);
-  }
+  const from = now;
+  await t.throwsAsync(later(holding.hold('c', 1)), { instanceOf: Unknown });
+  t.is(now - from, 500);
+  // It doesn't start over if that request would time out.
+  await t.throwsAsync(later(aborting.addAll([{ name: 'c', amount: 1 }])), { name: 'Contention' });
+  t.true(now - from < 1_000);
 });
 
 test.serial('a read that gets no response times out with no-response', async (t) => {

@@ -81,6 +81,15 @@ export class NotCounted extends QuorateError {
 brand(NotCounted, 'NotCounted');
 
 /**
+ * Other all-or-nothing requests were in the way, or the cluster gave this one up. Nothing was changed, but the amount may well fit,
+ * so try again with a new key or ID. The client does that itself, until its timeout, unless the caller chose the key or ID.
+ */
+export class Contention extends NotCounted {
+  override name = 'Contention';
+}
+brand(Contention, 'Contention');
+
+/**
  * The key, or the ID of a hold or a grant, belongs to a different operation or amount. This call changed nothing, but that other write may
  * have been counted. The code is `key-reused`, `hold-mismatch` or `grant-mismatch`, and a retry gets the same error.
  * With `resize-superseded`, a later resize has replaced this one, whether or not it was applied.
@@ -106,7 +115,7 @@ brand(HoldEnded, 'HoldEnded');
 
 /**
  * The write is applied once or not at all, possibly later. Only a retry with the same `key` can't apply it twice.
- * If the retry of a hold or a grant is rejected, the first call may still be applied, so void or revoke that ID.
+ * If another client retries a hold or a grant and is rejected, the first call may still be applied, so void or revoke that ID.
  * If the client gave up because of an error that a retry would get too, such as `token-needed`, that error is the `cause`.
  */
 export class Unknown extends QuorateError {

@@ -79,10 +79,14 @@ export interface Hold extends HoldRef, Notices {
   readonly replayed: boolean;
 }
 
+export type BoundParameters = ReturnType<typeof parametersOf>;
+
 /** A request for new holds that is ready to be sent. It no longer depends on the caller's objects, which may be reused. */
 export interface Placement<T> {
   readonly names: readonly string[];
   send(onSend?: () => void): Promise<T>;
+  /** The bounds of each counter, as parameters of a request. */
+  readonly bounds: ReadonlyMap<string, BoundParameters>;
 }
 
 export class Holds {
@@ -101,26 +105,53 @@ export class Holds {
 
   placement(name: string, amount: Integer, options: Bounds & HoldOptions): Placement<Hold & Allowance> {
     checkOptions(options, [...BOUNDS, ...HOLD_OPTIONS]);
-    const { id = randomId(), ttl, retention, max } = options;
-    const query = queryOf({ ...parametersOf(options), ttl: durationOf(ttl) });
-    const hold = { name, id, retention };
-    const target = {
-      ...targetOf(hold, 'PUT', query),
-      mayRepeat: options.id !== undefined,
-      forgetsRejection: true,
-      isNewHold: true,
+    const { id: chosen, ttl, retention, max } = options;
+    const bounds = parametersOf(options);
+    const query = queryOf({ ...bounds, ttl: durationOf(ttl) });
+    const mayRepeat = chosen !== undefined;
+    const prepare = () => {
+      const hold = { name, id: chosen === undefined ? randomId() : chosen, retention };
+      return {
+        hold,
+        target: { ...targetOf(hold, 'PUT', query), mayRepeat, forgetsRejection: true, isNewHold: true },
+      };
     };
+    // Invalid arguments throw here.
+    const unused = [prepare()];
     const body = `${integerOf('the amount', amount)}`;
-    const send = async (onSend?: () => void) => {
-      const reply = await this.#place(hold, { ...target, onSend }, body);
+    const place = async (since: number, onSend?: () => void) => {
+      const { hold, target } = unused.pop() ?? prepare();
+      const reply = await this.#place(hold, { ...target, onSend }, body, since);
       return Object.assign(holdOf(hold, reply), allowanceOf(reply, max));
     };
-    return { names: [name], send };
+    return { names: [name], bounds: new Map([[name, bounds]]), send: this.#sender(mayRepeat, place) };
   }
 
-  async #place(hold: HoldRef, target: Target & { readonly key: string }, body: string): Promise<Reply> {
+  #sender<T>(
+    isIdChosen: boolean,
+    place: (since: number, onSend?: () => void) => Promise<T>,
+  ): Placement<T>['send'] {
+    return (onSend) => {
+      const since = performance.now();
+      return this.#writes.uncontended(isIdChosen, () => place(since, onSend), since);
+    };
+  }
+
+  /** Places the smallest hold through which a forced commit can count `amount`. It is safe to repeat, even after its expiry. */
+  async placeForCommit(
+    hold: HoldRef,
+    amount: bigint,
+    bounds: BoundParameters,
+    schedule: Schedule,
+  ): Promise<void> {
+    const target = { ...targetOf(hold, 'PUT', queryOf(bounds)), isUrgent: true, schedule };
+    await this.#writes.one(target, amount < 0n ? '-1' : '1').catch((error: unknown) => {
+      if (!(error instanceof HoldEnded)) throw error;
+    });
+  }
+
+  async #place(hold: HoldRef, target: Target, body: string, since: number): Promise<Reply> {
     const { name, id } = hold;
-    const since = performance.now();
     // If this call placed the hold, the delayed void would take it away.
     if (this.#withdrawing.has(name, id)) {
       const ended = `the hold ${show(id)} was rejected in an earlier call`;
@@ -159,10 +190,10 @@ export class Holds {
     const { id: chosen, ttl, retention } = options;
     const body = bodyOf(counters);
     const names = counters.map(({ name }) => name);
-    const first = chosen ?? randomId();
-    for (const name of names) holdPathOf(name, first);
+    if (chosen !== undefined) for (const name of names) holdPathOf(name, chosen);
     const [duration, headers] = [durationOf(ttl), retentionHeaders(retention)];
-    const place = async (id: string, since: number, onSend?: () => void) => {
+    const place = async (since: number, onSend?: () => void) => {
+      const id = chosen ?? randomId();
       const path = `/counters${queryOf({ hold: id, ttl: duration }, { all: true })}`;
       const target = { path, headers, key: id, mayRepeat: chosen !== undefined, isNewHold: true };
       const reply = await this.#writes
@@ -178,13 +209,8 @@ export class Holds {
       const results = reply.json.counters as readonly Reply['json'][];
       return results.map((json) => holdOf({ name: String(json.name), id, retention }, reply, json));
     };
-    const send = (onSend?: () => void, since = performance.now()) =>
-      place(first, since, onSend).catch((error: QuorateError) => {
-        // Nothing is ever held under an aborted ID. By now, that node knows that it lacks the plan, and leaves the ID alone.
-        if (error.code !== 'request-aborted' || chosen !== undefined) throw error;
-        return place(randomId(), since, onSend);
-      });
-    return { names, send };
+    const bounds = new Map(counters.map((one) => [one.name, parametersOf(one)]));
+    return { names, bounds, send: this.#sender(chosen !== undefined, place) };
   }
 
   async commit(

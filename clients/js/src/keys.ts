@@ -3,7 +3,7 @@
  * its creation time, plus a number. A counter stores one row per UUID, with only its highest number, so the client uses
  * as few UUIDs as it can: one for each of its concurrent writes to that counter.
  */
-import { SEQUENCE_BACKDATE_MS, SEQUENCE_USE_MS } from './limits.ts';
+import { KEY_MARGIN_MS, MIN_RETENTION_MS, SEQUENCE_BACKDATE_MS, SEQUENCE_USE_MS } from './limits.ts';
 
 export interface Key {
   readonly id: string;
@@ -55,6 +55,20 @@ export class Keys {
     this.#ids = [];
     this.#since = Date.now();
   }
+}
+
+/**
+ * A key for an all-or-nothing request, which takes no sequence. The cluster remembers it only briefly, so it has the time until
+ * which a repeat is safe, in a format that the clients in other languages share.
+ */
+export function briefKey(timeoutMs: number): { readonly key: string; readonly retention: number } {
+  const retention = Math.max(MIN_RETENTION_MS, Math.ceil(timeoutMs) + KEY_MARGIN_MS);
+  return { key: `quorate-until-${Math.floor((Date.now() + retention) / 1_000)}-${randomId()}`, retention };
+}
+
+/** When the cluster may forget a key of `briefKey`, in Unix milliseconds. Infinity for any other key. */
+export function expiryOf(key: string): number {
+  return 1_000 * Number(/^quorate-until-(\d+)-/.exec(key)?.[1] ?? Infinity);
 }
 
 /** A unique idempotency key or hold ID. `crypto.randomUUID` is missing on pages that are served over plain HTTP. */

@@ -32,6 +32,8 @@ export const PLAN_ATTEMPTS = 5;
 /** The initial and maximum delay of the exponential backoff after all nodes have failed. */
 export const BACKOFF_MS = 20;
 export const MAX_BACKOFF_MS = 1_000;
+/** The maximum pause before a call that has met contention starts over. */
+export const MAX_CONTENTION_BACKOFF_MS = 250;
 /** How many retries may follow overloaded replies at once, and how many more each other reply and each second earn. */
 export const RETRY_BUDGET = 10;
 export const RETRIES_PER_REPLY = 0.1;
@@ -107,6 +109,9 @@ export const BATCH_RETRY_MS = 5_000;
 export const SEQUENCE_BACKDATE_MS = 600_000;
 /** How long a UUID is used for new writes. With the backdating and MAX_TIMEOUT_MS, that leaves 20 minutes for a slow clock. */
 export const SEQUENCE_USE_MS = 1_200_000;
+/** The cluster remembers a generated key for this long after the call's timeout, but at least for the shortest time that nodes accept. */
+export const KEY_MARGIN_MS = 60_000;
+export const MIN_RETENTION_MS = 120_000;
 /** The maximum length of an idempotency key or a hold's ID in UTF-8. */
 export const MAX_KEY_BYTES = 255;
 /** The maximum length of a counter name in UTF-8. */
@@ -116,7 +121,7 @@ export const MAX_DIGITS = 30;
 
 /** How many counters the client remembers to be under a policy, and how many to have none. */
 export const MAX_GOVERNED = 10_000;
-/** How many IDs the client remembers of holds that an unanswered attempt may still place or void. */
+/** How many IDs the client remembers of holds and grants that an unanswered attempt may still change. */
 export const MAX_HOLDS_IN_DOUBT = 10_000;
 /** The TTL that a node gives a hold by default. */
 export const HOLD_TTL_MS = 60_000;
@@ -145,6 +150,8 @@ export const REJECTED_MS = { min: 10_000, max: 3_600_000 } as const;
 /** Each kind of problem is logged at most once in this time. */
 export const LOG_INTERVAL_MS = 10_000;
 
+/** How many counters of `getMany` or `addMany` are pending at a time. */
+export const MANY_AT_ONCE = 500;
 /** The number of counters per page of a list. */
 export const PAGE_SIZE = 1_000;
 /** How many watches connect at a time. A larger burst would keep the event loop busy until their attempts time out. */

@@ -1,16 +1,24 @@
 /** Enforces a customer's plan on HTTP requests. `#decider` has all the rules, and each framework's form only delivers its decision. */
 import { type Allowance, allowanceOf } from './allowance.ts';
 import { checkFunctions, checkOptions, type Integer, integerOf, invalid, pathOf, show } from './arguments.ts';
+import {
+  isBillable,
+  NO_STATUS,
+  type NodeResponse,
+  ResponseWatch,
+  type Settle,
+  settleOnReturn,
+  settlerOf,
+} from './charge.ts';
 import { QuorateError } from './errors.ts';
 import type { Gateway, Verdict } from './gateway.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
 import { Lease, timed } from './lease.ts';
-import { ABANDONED_MS, HOLD_TTL_MS, JOB_RETENTION_MS, MAX_DIGITS } from './limits.ts';
+import { HOLD_TTL_MS, JOB_RETENTION_MS, MAX_DIGITS } from './limits.ts';
 import { notify, throttledLog } from './log.ts';
 import type { Reply } from './reply.ts';
 import { hasBody } from './runtime.ts';
-import type { Settlements } from './settlements.ts';
 import { Job, type JobContext, TOO_MANY_SETTLEMENTS } from './with-holds.ts';
 
 type Awaitable<T> = T | PromiseLike<T>;
@@ -23,9 +31,11 @@ export interface MiddlewareOptions<Args extends unknown[]> {
   readonly cost?: Integer | ((...args: Args) => Awaitable<Integer>) | undefined;
   /**
    * `'upfront'`, the default, charges before the handler runs, whatever becomes of the request. `'on-success'` holds the cost
-   * while it runs, and charges only for a response with a status below 400. That takes a second write.
+   * while it runs, and charges only for a response that is `billable`. That takes a second write.
    */
   readonly charge?: 'upfront' | 'on-success' | undefined;
+  /** With `'on-success'`, decides whether a response is charged, as its status is sent. By default, 2xx, 304 and 101 are. */
+  readonly billable?: ((status: number, ...args: Args) => boolean) | undefined;
   /**
    * While the cluster is unavailable, `'closed'` responds with 503, and `'open'` admits requests, except those of a customer whom
    * this client has just seen rejected. No other error fails open.
@@ -73,18 +83,6 @@ interface NodeRequest {
   readonly headers: Readonly<Record<string, unknown>>;
 }
 
-interface NodeResponse {
-  statusCode: number;
-  readonly headersSent: boolean;
-  readonly errored?: unknown;
-  readonly socket: { readonly destroyed: boolean } | null;
-  readonly req: Pick<NodeResponse, 'socket'>;
-  getHeader(name: string): unknown;
-  setHeader(name: string, value: string | string[]): unknown;
-  end(...args: unknown[]): unknown;
-  writeHead(...args: unknown[]): unknown;
-}
-
 interface KoaContext extends NodeRequest {
   status: number;
   body: unknown;
@@ -106,8 +104,8 @@ interface Decision {
   readonly headers: Fields;
   /** The response in place of the handler's, unless the request is admitted. */
   readonly response?: Response;
-  /** Set if the cost is only held. It must be ended. */
-  readonly job?: Job | undefined;
+  /** Set if the cost is only held. It must be called. */
+  readonly settle?: Settle | undefined;
 }
 
 const UNCHARGED: Decision = { headers: {} };
@@ -134,11 +132,11 @@ export class Middleware {
     const decide = this.#decider(options);
     return (handler) => {
       const limited = async (...args: Parameters<typeof handler>) => {
-        const { headers, response, job } = await decide(args[0] as Request, args as Untyped);
+        const { headers, response, settle } = await decide(args[0] as Request, args as Untyped);
         if (response !== undefined) return withHeaders(response, headers);
         // Bun's handlers return nothing after a WebSocket upgrade.
-        const result = await settled(
-          job,
+        const result = await settleOnReturn(
+          settle,
           () => handler(...args),
           (one) => one?.status ?? 101,
         );
@@ -156,12 +154,12 @@ export class Middleware {
     const decide = this.#decider(options);
     return async (given, next) => {
       const context = given as HonoContext;
-      const { headers, response: rejection, job } = await decide(context.req.raw, [given]);
+      const { headers, response: rejection, settle } = await decide(context.req.raw, [given]);
       // This keeps the headers that earlier middlewares have set.
       if (rejection !== undefined)
         return withHeaders(context.newResponse(rejection.body, rejection), headers);
       // Hono drops earlier headers if the handler returns a Response of its own.
-      await settled(job, next, () => (context.finalized ? context.res.status : 500));
+      await settleOnReturn(settle, next, () => (context.finalized ? context.res.status : NO_STATUS));
       // Hono reports a handler that has returned nothing.
       if (!context.finalized) return undefined;
       const response = withHeaders(context.res, headers);
@@ -179,11 +177,11 @@ export class Middleware {
     const decide = this.#decider(options);
     return (request, given, next) => {
       const outgoing = given as NodeResponse;
-      const deliver = async ({ headers, response, job }: Decision) => {
+      const deliver = async ({ headers, response, settle }: Decision) => {
         // `onRejected` or a timeout has responded already.
-        if (outgoing.headersSent) return void job?.end(false);
+        if (outgoing.headersSent) return void settle?.(NO_STATUS);
         append(outgoing, headers);
-        if (response === undefined) return settleOnResponse(job, outgoing, this.#jobs.settlements);
+        if (response === undefined) return this.#admit(settle, outgoing);
         const body = await transfer(response, outgoing);
         outgoing.statusCode = response.status;
         outgoing.end(body);
@@ -200,18 +198,20 @@ export class Middleware {
     const decide = this.#decider(options);
     return async (given, next) => {
       const context = given as KoaContext;
-      const { headers, response, job } = await decide(context, [given]);
+      const { headers, response, settle } = await decide(context, [given]);
       append(context.res, headers);
       if (response !== undefined) {
         [context.status, context.body] = [response.status, await transfer(response, context.res)];
         return;
       }
+      // A handler may send its status itself, and stream for a long time before it returns.
+      const watch = settle && new ResponseWatch(settle, context.res);
       await next().catch((error: unknown) => {
-        void job?.end(false);
+        watch?.settle(NO_STATUS);
         throw error;
       });
       // Until now, the status was Koa's default of 404.
-      settleOnResponse(job, context.res, this.#jobs.settlements);
+      watch?.pollForHangUp(this.#jobs.settlements);
     };
   }
 
@@ -224,9 +224,9 @@ export class Middleware {
     return (request, given, done) => {
       const reply = given as FastifyReply;
       const fields = { getHeader: reply.getHeader.bind(reply), setHeader: reply.header.bind(reply) };
-      const deliver = async ({ headers, response, job }: Decision) => {
+      const deliver = async ({ headers, response, settle }: Decision) => {
         append(fields, headers);
-        if (response === undefined) return settleOnResponse(job, reply.raw, this.#jobs.settlements);
+        if (response === undefined) return this.#admit(settle, reply.raw);
         const body = await transfer(response, fields);
         reply.code(response.status);
         reply.send(body);
@@ -236,17 +236,35 @@ export class Middleware {
     };
   }
 
+  #admit(settle: Settle | undefined, response: NodeResponse): true {
+    if (settle !== undefined) new ResponseWatch(settle, response).pollForHangUp(this.#jobs.settlements);
+    return true;
+  }
+
   #decider<Args extends unknown[]>(
     options: MiddlewareOptions<Args>,
   ): (request: Request | NodeRequest, args: Args) => Promise<Decision> {
-    checkOptions(options, ['name', 'cost', 'charge', 'fail', 'skip', 'onRejected', 'onError']);
-    const { name, cost = 1, charge = 'upfront', fail, skip, onRejected, onError = logErrors() } = options;
+    checkOptions(options, ['name', 'cost', 'charge', 'billable', 'fail', 'skip', 'onRejected', 'onError']);
+    const {
+      name,
+      cost = 1,
+      charge = 'upfront',
+      billable,
+      fail,
+      skip,
+      onRejected,
+      onError = logErrors(),
+    } = options;
     if (typeof name !== 'function')
       throw invalid(`name must be a function of the request; got ${show(name)}`);
-    checkFunctions({ skip, onRejected, onError });
+    checkFunctions({ billable, skip, onRejected, onError });
     if (typeof cost !== 'function') costOf(cost);
     if (charge !== 'upfront' && charge !== 'on-success')
       throw invalid(`charge must be 'upfront' or 'on-success'; got ${show(charge)}`);
+    if (billable !== undefined && charge !== 'on-success')
+      throw invalid(
+        "billable requires charge: 'on-success', because an upfront charge comes before the status",
+      );
     if (fail !== 'open' && fail !== 'closed')
       throw invalid(
         `fail must be 'open' or 'closed', to admit or reject requests in an outage; got ${show(fail)}`,
@@ -263,7 +281,10 @@ export class Middleware {
         return failsOpen ? UNCHARGED : failure(verdict.type);
       }
       const headers = forwardedFrom(verdict.reply);
-      if (verdict.type === 'admitted') return { headers, job: verdict.job };
+      if (verdict.type === 'admitted') {
+        const rule = billable ? (status: number) => billable(status, ...args) : isBillable;
+        return { headers, settle: verdict.job && settlerOf(verdict.job, rule) };
+      }
       const rejection = rejectionOf(counter, verdict.reply);
       const own = await onRejected?.(rejection, ...args);
       const { reason } = rejection;
@@ -317,61 +338,6 @@ function isPreflight({ method, headers }: Request | NodeRequest): boolean {
     null;
   if (Number(get('content-length')) > 0 || NOT_IN_PREFLIGHTS.some((name) => get(name) !== null)) return false;
   return get('access-control-request-method') !== null;
-}
-
-/** The status of a network error is 0. */
-function isSuccess(status: number): boolean {
-  return status > 0 && status < 400;
-}
-
-/** Runs a handler, and ends `job` by the status of its response. Waiting for that keeps a serverless platform from dropping the commit. */
-async function settled<T>(
-  job: Job | undefined,
-  handle: () => Awaitable<T>,
-  statusOf: (result: T) => number,
-): Promise<T> {
-  if (job === undefined) return handle();
-  let hasSucceeded = false;
-  try {
-    const result = await handle();
-    hasSucceeded = isSuccess(statusOf(result));
-    return result;
-  } finally {
-    await job.end(hasSucceeded);
-  }
-}
-
-/**
- * Ends `job` by the status with which the response begins. After a hang-up, a handler may succeed without ever beginning one, and
- * node:http may emit no event. So that is polled for, and the status that the handler has set by then counts.
- */
-function settleOnResponse(job: Job | undefined, response: NodeResponse, { abandonable }: Settlements): true {
-  if (job === undefined) return true;
-  const settle = () => {
-    clearInterval(timer);
-    abandonable.delete(settleIfGone);
-    // Node.js also gives an error to a pipelined response whose caller has hung up, but that has no socket.
-    void job.end(isSuccess(response.statusCode) && !(response.errored && response.socket));
-  };
-  const socket = response.req.socket ?? response.socket;
-  const isGone = () => socket === null || socket.destroyed === true;
-  const settleIfGone = () => isGone() && settle();
-  let wasGone = false;
-  const timer = setInterval(() => {
-    if (wasGone) settle();
-    wasGone = isGone();
-  }, ABANDONED_MS);
-  abandonable.add(settleIfGone);
-  for (const method of ['writeHead', 'end'] as const) {
-    const original = response[method];
-    response[method] = (...args) => {
-      const result = original.apply(response, args);
-      settle();
-      return result;
-    };
-  }
-  if (response.headersSent) settle();
-  return true;
 }
 
 /** A framework may not take a thrown primitive for an error, and go on to the handler. */

@@ -3,7 +3,7 @@ import { type Bounds, checkOptions, type Integer, instantOf, integerOf, invalid 
 import type { CalendarUnit, Checked, DurationLiteral } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import { jsonReplacer } from './json.ts';
-import { markIfDuplicate, type Reply } from './reply.ts';
+import { isReplayed, markIfDuplicate, type Reply } from './reply.ts';
 
 type LimitText<S extends string> = Checked<S, `${bigint | 'unlimited'}/${DurationLiteral | CalendarUnit}`>;
 
@@ -89,6 +89,8 @@ export interface Plan {
   readonly bounds: PlanBounds;
   /** The policy's billing unit; null if it has no history. */
   readonly bill: CalendarUnit | null;
+  /** Whether an earlier attempt with the same key had already made this change. False for a read. */
+  readonly replayed: boolean;
   /** Set after a change if the customer has credits that the plan won't spend, because its allowance is unlimited. */
   readonly warning?: string;
 }
@@ -131,6 +133,16 @@ export function planOf(reply: Reply): Plan {
   const { json, reason } = reply;
   const { name, policy, mode, plan, assignment, overrides, bounds, bill, warning } = json;
   if (typeof policy !== 'string') throw new QuorateError('bad-response', `expected a plan, but ${reason}`);
-  const found = { name, policy, mode, plan, assignment, overrides, bounds, bill };
+  const found = {
+    name,
+    policy,
+    mode,
+    plan,
+    assignment,
+    overrides,
+    bounds,
+    bill,
+    replayed: isReplayed(reply),
+  };
   return markIfDuplicate({ ...found, ...(typeof warning === 'string' && { warning }) } as Plan, reply);
 }

@@ -39,9 +39,10 @@ import {
 } from './credits.ts';
 import type { Duration } from './durations.ts';
 import { connectionFromEnvironment } from './environment.ts';
-import { QuorateError } from './errors.ts';
+import { QuorateError, Unknown } from './errors.ts';
 import { Gateway } from './gateway.ts';
 import {
+  type BoundParameters,
   type CommitOptions,
   HOLD_OPTIONS,
   type Hold,
@@ -51,8 +52,9 @@ import {
   type ResizeOptions,
 } from './holds.ts';
 import { serializable } from './json.ts';
-import { randomId } from './keys.ts';
-import { MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
+import { briefKey, expiryOf } from './keys.ts';
+import { KEY_MARGIN_MS, MAX_TIMEOUT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
+import { forMany } from './many.ts';
 import { Middleware } from './middleware.ts';
 import { Nodes } from './nodes.ts';
 import { type Notices, noticesOf, noticesOfShare, type OnNotice } from './notices.ts';
@@ -72,6 +74,7 @@ import {
   type Quota,
   Reads,
   type Stock,
+  type SumOptions,
 } from './reads.ts';
 import { integerIn, isMissing, isReplayed, type Reply, ttlOf } from './reply.ts';
 import { NEEDS_KEYS } from './runtime.ts';
@@ -86,7 +89,7 @@ import {
   type Work,
   withHolds,
 } from './with-holds.ts';
-import type { Target } from './write.ts';
+import { notCounted, type Target, unknown } from './write.ts';
 import { Writes } from './writes.ts';
 
 export type { Allowance, LimitAllowance } from './allowance.ts';
@@ -107,6 +110,7 @@ export type { Change, Credits, Grant, GrantBalance, GrantOptions, RevokeOptions 
 export type { Duration } from './durations.ts';
 export {
   Blocked,
+  Contention,
   HoldEnded,
   type HoldStatus,
   Mismatch,
@@ -121,7 +125,7 @@ export { jsonReplacer } from './json.ts';
 export type { Middleware, MiddlewareOptions, Rejection } from './middleware.ts';
 export type { Notice, Notices, Threshold } from './notices.ts';
 export type { LiveOverride, Override, Phase, Plan, PlanBounds, Sizes, Subscription } from './plans.ts';
-export type { Counter, Entry, LimitQuota, ListOptions, LiveHold, Quota, Stock } from './reads.ts';
+export type { Counter, Entry, LimitQuota, ListOptions, LiveHold, Quota, Stock, SumOptions } from './reads.ts';
 export type { FailedCommit } from './settlements.ts';
 export type { Period, Usage, UsageReportOptions, UsageRow } from './usage.ts';
 export type { State } from './watch.ts';
@@ -147,6 +151,19 @@ export interface Added extends Allowance, Notices, Replayable {
   readonly slot: string;
   /** Milliseconds until the counter expires; null if it has no TTL. */
   readonly ttlMs: number | null;
+}
+
+/** One counter of `addMany`. */
+export interface Addition<S extends string = string> extends AddOptions<S> {
+  readonly name: string;
+  readonly amount: Integer;
+}
+
+export interface FlushOptions {
+  /** Gives up the commits that are still pending, and reports them to `onCommitFailed`. */
+  readonly signal?: AbortSignal | undefined;
+  /** Pass false to leave running jobs alone, if the process goes on serving other requests. */
+  readonly running?: boolean | undefined;
 }
 
 export interface QuorateOptions {
@@ -239,13 +256,13 @@ export class Quorate {
     amount: Integer = 1,
     options: AddOptions<S> = {},
   ): Promise<Added> {
-    checkOptions(options, ADD_OPTIONS);
-    const parameters = parametersOf(options);
-    const target = targetOf(name, 'POST', queryOf(parameters, { saturate: options.saturate }), options);
-    const integer = integerOf('the amount', amount);
+    return this.#add(addRequestOf(name, amount, options));
+  }
+
+  async #add({ target, integer, parameters, saturate }: AddRequest): Promise<Added> {
     // Send a negative amount on its own. Inside a sum, the node couldn't reject it for lacking `min`.
     // A plan can bound a saturating add that has no bounds of its own.
-    if (!hasBounds(parameters) && !options.saturate && integer >= 0n && typeof options.key !== 'string') {
+    if (!hasBounds(parameters) && !saturate && integer >= 0n && !target.mayRepeat) {
       const { reply, later, sum } = await this.#writes.sum(target, integer);
       const notices = noticesOfShare(reply.json, integer, later, sum);
       return addedOf(
@@ -256,7 +273,7 @@ export class Quorate {
         allowanceOfShare(reply, later),
       );
     }
-    const reply = await this.#writes.one(target, `${integer}`);
+    const reply = await this.#writes.add(target, integer);
     const { value, applied = integer } = reply.json;
     return addedOf(
       reply,
@@ -268,11 +285,34 @@ export class Quorate {
   }
 
   /**
+   * Adds to any number of counters, each independently, and retries those whose outcome is unknown. Returns what `add` would return
+   * or throw for each, in the same order. It throws only if an argument is invalid, and has then changed nothing.
+   */
+  async addMany<S extends string = string>(
+    counters: readonly Addition<S>[],
+  ): Promise<(Added | QuorateError)[]> {
+    const requests = arrayOf(counters).map((counter) => {
+      checkOptions(counter, ['name', 'amount', ...ADD_OPTIONS], 'a counter');
+      const { name, amount, ...options } = counter;
+      return addRequestOf(name, amount, options);
+    });
+    return forMany(
+      requests,
+      (request) => this.#add(request),
+      ({ target }, { message }) => {
+        const reason = `it was not sent, because earlier counters had failed: ${message}`;
+        return target.mayRepeat ? unknown(target, reason) : notCounted('no-response', reason);
+      },
+    );
+  }
+
+  /**
    * Adds to up to 16 counters, all or nothing, and returns their values in the same order. Without `key`, the client
    * generates one.
    *
    * Throws `OutOfBounds` or `NotCounted` if nothing was changed. After `Unknown`, the cluster counts all amounts or none
-   * by itself. To learn which, call again with the error's `key` within its retention.
+   * by itself. To learn which, call again with the error's `key`. A generated key is remembered for about two minutes, and
+   * a later call with it throws `Unknown` again.
    */
   async addAll<S extends string = string>(
     counters: readonly Charge<S>[],
@@ -284,27 +324,32 @@ export class Quorate {
     const names = counters.map(({ name }) => name);
     const { key: chosen, retention } = options;
     const mayRepeat = chosen !== undefined;
-    const since = performance.now();
-    for (;;) {
-      const key = chosen ?? randomId();
-      const target = { path: '/counters?all', headers: keyHeaders({ key, retention }), key, mayRepeat };
-      try {
-        const reply = await this.#writes.all(names, target, body, since);
-        return (reply.json.counters as readonly Reply['json'][]).map((json) =>
-          serializable({
-            name: String(json.name),
-            value: integerIn(json.value, reply),
-            replayed: isReplayed(reply),
-            ...noticesOf(json),
-          }),
-        );
-      } catch (error) {
-        // Nothing is ever counted under an aborted key, so it is safe to start over with a new one.
-        const isAborted = error instanceof QuorateError && error.code === 'request-aborted';
-        const hasTime = since + this.#timeoutMs - performance.now() > MIN_ATTEMPT_MS;
-        if (!isAborted || mayRepeat || !hasTime) throw error;
-      }
+    // Throws if there is a retention without a key.
+    const headers = keyHeaders({ key: chosen, retention });
+    if (mayRepeat && expiryOf(chosen) < Date.now() + Math.min(this.#timeoutMs, KEY_MARGIN_MS / 2)) {
+      const reason = 'the cluster may have forgotten this generated key, so a repeat could count twice';
+      throw new Unknown(reason, null, new QuorateError('key-too-old', reason));
     }
+    const since = performance.now();
+    const send = () => {
+      const brief = mayRepeat ? null : briefKey(this.#timeoutMs);
+      const keyed = brief ? { headers: keyHeaders(brief), key: brief.key } : { headers, key: chosen };
+      return this.#writes.all(
+        names,
+        { path: '/counters?all', ...keyed, mayRepeat, hasBriefKey: !mayRepeat },
+        body,
+        since,
+      );
+    };
+    const reply = await this.#writes.uncontended(mayRepeat, send, since);
+    return (reply.json.counters as readonly Reply['json'][]).map((json) =>
+      serializable({
+        name: String(json.name),
+        value: integerIn(json.value, reply),
+        replayed: isReplayed(reply),
+        ...noticesOf(json),
+      }),
+    );
   }
 
   /**
@@ -335,6 +380,19 @@ export class Quorate {
   /** A counter's value and remaining TTL (linearizable read), or null if it doesn't exist. */
   async get(name: string): Promise<Entry | null> {
     return this.#reads.entry(name, `${pathOf(name)}/consistent_value`);
+  }
+
+  /**
+   * Reads any number of counters. Returns what `get` would return or throw for each, in the same order. Each read is linearizable,
+   * but together they are no snapshot.
+   */
+  async getMany(names: readonly string[]): Promise<(Entry | null | QuorateError)[]> {
+    const reads = arrayOf(names).map((name) => ({ name, path: `${pathOf(name)}/consistent_value` }));
+    return forMany(
+      reads,
+      ({ name, path }) => this.#reads.entry(name, path),
+      (_, cause) => cause,
+    );
   }
 
   /** A counter's value from one node's local copy. Fast, but may be stale. */
@@ -489,11 +547,15 @@ export class Quorate {
   }
 
   /**
-   * Waits until the holds of all jobs and requests that have ended so far are committed or voided, which takes up to an hour in
-   * an outage. If `signal` aborts first, it gives them up, and waits only for `onCommitFailed`. The client stays usable.
+   * Commits what running jobs have reported so far. It waits for that, and for the commits and voids of all jobs and requests that
+   * have ended, which takes up to an hour in an outage. If `signal` aborts first, it gives them up, and waits only for
+   * `onCommitFailed`. The client stays usable.
    */
-  async flush(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
-    await this.#jobs.settlements.flush(signalOf(options));
+  async flush(options: FlushOptions = {}): Promise<void> {
+    const signal = signalOf(options, ['running']);
+    const { running = true } = options;
+    if (typeof running !== 'boolean') throw invalid(`running must be true or false; got ${show(running)}`);
+    await this.#jobs.settlements.flush(signal, running);
   }
 
   /**
@@ -582,7 +644,7 @@ export class Quorate {
       ...grantTarget(name, id, 'PUT', queryOf({ expires, note: options.note })),
       forgetsRejection: true,
     };
-    return grantOf(await this.#writes.one(target, `${integerOf('the amount', amount)}`));
+    return grantOf(await this.#writes.place(target, `${integerOf('the amount', amount)}`));
   }
 
   /**
@@ -627,6 +689,12 @@ export class Quorate {
     yield* this.#reads.list(options);
   }
 
+  /** The sum of all counters whose names start with `prefix`, from one node's local data. */
+  async sum(options: SumOptions = {}): Promise<bigint> {
+    checkOptions(options, ['prefix', 'available']);
+    return this.#reads.sum(options);
+  }
+
   /** Like `list`, with each counter's held and available amounts. */
   async *listAvailable(options: ListOptions = {}): AsyncGenerator<Counter & Stock> {
     checkOptions(options, LIST_OPTIONS);
@@ -650,6 +718,28 @@ brand(Quorate, 'Quorate');
 
 const ADD_OPTIONS = [...BOUNDS, 'saturate', ...KEY_OPTIONS];
 const LIST_OPTIONS = ['prefix', 'after', 'limit'];
+
+/** An add whose arguments are valid. It no longer depends on the caller's objects. */
+interface AddRequest {
+  readonly target: Target;
+  readonly integer: bigint;
+  readonly parameters: BoundParameters;
+  readonly saturate: boolean | undefined;
+}
+
+function addRequestOf(name: string, amount: Integer, options: AddOptions): AddRequest {
+  checkOptions(options, ADD_OPTIONS);
+  const parameters = parametersOf(options);
+  const { saturate } = options;
+  const target = targetOf(name, 'POST', queryOf(parameters, { saturate }), options);
+  return { target, integer: integerOf('the amount', amount), parameters, saturate };
+}
+
+/** Fills the holes of a sparse array, so that they are rejected like any other invalid item. */
+function arrayOf<T>(items: readonly T[]): T[] {
+  if (Array.isArray(items)) return Array.from(items);
+  throw invalid(`the counters must be an array; got ${show(items)}`);
+}
 
 function addedOf(
   reply: Reply,
@@ -689,8 +779,11 @@ function targetOf(name: string, method: Target['method'], suffix: string, option
   };
 }
 
-function signalOf(options: { readonly signal?: AbortSignal | undefined }): AbortSignal | undefined {
-  checkOptions(options, ['signal']);
+function signalOf(
+  options: { readonly signal?: AbortSignal | undefined },
+  others: readonly string[] = [],
+): AbortSignal | undefined {
+  checkOptions(options, ['signal', ...others]);
   if ('aborted' in options) throw invalid('pass the signal as { signal }');
   return options.signal;
 }

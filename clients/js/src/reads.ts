@@ -1,4 +1,5 @@
 /** Sends reads, retrying each across the nodes until one responds. */
+import { queryOf } from './arguments.ts';
 import { type Change, type Credits, type GrantBalance, itemOf } from './credits.ts';
 import { QuorateError } from './errors.ts';
 import { SEND_ALONE, type Sender } from './exchange.ts';
@@ -54,6 +55,11 @@ export interface ListOptions {
   readonly after?: string | undefined;
   /** The maximum number of counters to list. Unlimited by default. */
   readonly limit?: number | undefined;
+}
+
+export interface SumOptions extends Pick<ListOptions, 'prefix'> {
+  /** Sums the available stock instead of the values. */
+  readonly available?: boolean | undefined;
 }
 
 /** How much of a limit is left. */
@@ -137,6 +143,13 @@ export class Reads {
       name: String(one.name),
       ...stockIn(one, reply),
     }));
+  }
+
+  async sum({ prefix = '', available }: SumOptions): Promise<bigint> {
+    if (typeof prefix !== 'string') throw new QuorateError('invalid-argument', 'prefix must be a string');
+    const query = `?${new URLSearchParams({ prefix })}${queryOf({}, { available }).replace('?', '&')}`;
+    const reply = await this.get(prefix, `/counters/sum${query}`);
+    return integerIn(reply.json.sum, reply);
   }
 
   listHolds(name: string, path: string, options: Pick<ListOptions, 'limit'>): AsyncGenerator<LiveHold> {

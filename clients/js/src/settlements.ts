@@ -1,5 +1,5 @@
-import { type QuorateError, Unknown } from './errors.ts';
-import type { HoldRef, Holds } from './holds.ts';
+import { Contention, type QuorateError, Unknown } from './errors.ts';
+import type { BoundParameters, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
 import {
   MAX_HOLDS_IN_FLIGHT,
@@ -34,6 +34,8 @@ interface Settlement {
   readonly amount: bigint;
   /** Until when the cluster remembers the hold at least, on the `performance.now()` clock. Null if that is unknown. */
   readonly keptUntil: number | null;
+  /** Set while the hold has yet to be placed, with these bounds. */
+  unplaced?: BoundParameters | undefined;
   /** That of the latest attempt. */
   error?: QuorateError;
   /** The retry in flight. It resolves with whether the settlement has ended. */
@@ -74,6 +76,8 @@ const LAST: Schedule = { dueAt: Infinity };
 export class Settlements {
   /** One for each request that is yet to be answered, which ends its job if the caller has hung up. */
   readonly abandonable = new Set<() => unknown>();
+  /** One for each running job, which commits what it has reported so far. */
+  readonly running = new Set<() => unknown>();
   readonly #holds: Holds;
   readonly #writes: Writes;
   readonly #timeoutMs: number;
@@ -110,13 +114,10 @@ export class Settlements {
 
   /** Commits `amount`, or voids the hold if that is 0. Resolves after the first attempt, and never rejects. */
   async settle(
-    hold: HoldRef,
-    amount: bigint,
+    settlement: Pick<Settlement, 'hold' | 'amount' | 'keptUntil' | 'unplaced'>,
     schedule: Schedule,
     retries = true,
-    keptUntil: number | null = null,
   ): Promise<void> {
-    const settlement: Settlement = { hold, amount, keptUntil };
     this.#pending.add(settlement);
     if (await this.#attempt(settlement, schedule)) return;
     if (retries) this.#enqueue(settlement, this.#placed);
@@ -134,7 +135,8 @@ export class Settlements {
   }
 
   /** Waits for the settlements that are pending now. If `signal` aborts first, it gives them up. */
-  async flush(signal: AbortSignal | undefined): Promise<void> {
+  async flush(signal: AbortSignal | undefined, includesRunning: boolean): Promise<void> {
+    if (includesRunning) for (const commitReported of this.running) commitReported();
     for (const settleIfGone of this.abandonable) settleIfGone();
     const all = [...this.#pending];
     for (const one of all) one.ended ??= new Promise((resolve) => Object.assign(one, { onEnd: resolve }));
@@ -211,8 +213,10 @@ export class Settlements {
 
   /** Returns whether the settlement has ended. */
   async #attempt(settlement: Settlement, schedule: Schedule): Promise<boolean> {
-    const { hold, amount } = settlement;
+    const { hold, amount, unplaced } = settlement;
     try {
+      if (unplaced !== undefined) await this.#holds.placeForCommit(hold, amount, unplaced, schedule);
+      settlement.unplaced = undefined;
       // The work is done, so it counts even beyond its hold, or after the hold has expired.
       await (amount === 0n
         ? this.#holds.void(hold, schedule)
@@ -220,7 +224,7 @@ export class Settlements {
       this.#end(settlement);
     } catch (error) {
       settlement.error = error as QuorateError;
-      if (!(error instanceof Unknown)) this.#giveUp(settlement);
+      if (!(error instanceof Unknown || error instanceof Contention)) this.#giveUp(settlement);
     }
     return !this.#pending.has(settlement);
   }

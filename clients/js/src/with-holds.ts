@@ -62,10 +62,19 @@ export class Job {
   readonly #leases: readonly Lease[];
   readonly #options: WithHoldsOptions;
   readonly #reports = new Map<string, bigint>();
+  /** What `flush` has committed for each counter while the job was running. */
+  readonly #flushed = new Map<string, bigint>();
+  readonly #bounds: Placement<unknown>['bounds'] | undefined;
   /** Set once the job has ended, with the amounts to commit. */
   #settled: readonly Placed[] | undefined;
 
-  constructor({ settlements }: JobContext, leases: readonly Lease[], options: WithHoldsOptions = {}) {
+  constructor(
+    { settlements }: JobContext,
+    leases: readonly Lease[],
+    options: WithHoldsOptions = {},
+    bounds?: Placement<unknown>['bounds'],
+  ) {
+    this.#bounds = bounds;
     this.#settlements = settlements;
     this.#leases = leases;
     this.#options = options;
@@ -90,27 +99,60 @@ export class Job {
     throw new QuorateError('invalid-argument', mistake);
   }
 
+  /** Commits what the job has reported so far, because its process may be about to exit. The job goes on without those holds. */
+  commitReported(): void {
+    for (const lease of this.#leases) {
+      const { name, amount: held } = lease.hold;
+      const amount = this.#reports.get(name) ?? 0n;
+      if ((amount - (this.#flushed.get(name) ?? 0n)) * held <= 0n) continue;
+      void this.#settle(lease, amount);
+      this.#flushed.set(name, amount);
+    }
+  }
+
   /** Commits the reports, and for a hold without one, all or nothing. Only the first call has an effect. Never rejects. */
   async end(hasSucceeded: boolean): Promise<void> {
     if (this.#settled !== undefined) return;
-    for (const lease of this.#leases) {
-      lease.watch(null);
-      lease.stop();
-    }
-    this.#settled = this.#leases.map(({ hold: { name, id, retention, amount } }) => ({
+    const settled = this.#leases.map(({ hold: { name, id, retention, amount } }) => ({
       name,
       id,
       retention,
       amount: this.#reports.get(name) ?? (hasSucceeded ? amount : 0n),
     }));
-    const attempts = this.#settled.map((hold, at) => {
-      // Another call with the caller's ID may be running under the hold by the time of a retry, and a void would make it free.
-      const retries = hold.amount !== 0n || this.#options.id === undefined;
-      const { schedule, expiresAt } = this.#leases[at] as Lease;
-      const keptUntil = hold.retention === undefined ? null : expiresAt + millisecondsOf(hold.retention);
-      return this.#settlements.settle(hold, hold.amount, schedule, retries, keptUntil);
-    });
-    await Promise.all(attempts);
+    this.#settled = settled;
+    await Promise.all(settled.map(({ amount }, at) => this.#settle(this.#leases[at] as Lease, amount)));
+  }
+
+  /** Brings what is counted for a lease's counter to `amount`. */
+  #settle(lease: Lease, amount: bigint): Promise<void> | undefined {
+    lease.watch(null);
+    lease.stop();
+    const { name, id, retention } = lease.hold;
+    const flushed = this.#flushed.get(name);
+    if (flushed !== undefined) return this.#settleRest(lease.hold, flushed, amount);
+    // Another call with the caller's ID may be running under the hold by the time of a retry, and a void would make it free.
+    const retries = amount !== 0n || this.#options.id === undefined;
+    const keptUntil = retention === undefined ? null : lease.expiresAt + millisecondsOf(retention);
+    return this.#settlements.settle(
+      { hold: { name, id, retention }, amount, keptUntil },
+      lease.schedule,
+      retries,
+    );
+  }
+
+  /** A hold is committed only once, so what the job has used since a flush needs another. */
+  #settleRest({ name, amount: held }: Placed, flushed: bigint, total: bigint): Promise<void> | undefined {
+    const amount = total - flushed;
+    if (amount * held < 0n)
+      log(
+        'lower report',
+        `report(${total}) for ${show(name)} was ignored, because flush had committed ${flushed}`,
+      );
+    if (amount * held <= 0n) return undefined;
+    const hold = { name, id: randomId(), retention: JOB_RETENTION_MS };
+    const now = performance.now();
+    const rest = { hold, amount, keptUntil: now + JOB_RETENTION_MS, unplaced: this.#bounds?.get(name) };
+    return this.#settlements.settle(rest, { dueAt: now + HOLD_TTL_MS });
   }
 }
 
@@ -131,13 +173,16 @@ export async function withHolds<T>(
 ): Promise<T> {
   if (typeof work !== 'function') throw invalid(`the last argument must be a function; got ${show(work)}`);
   const options = { id, ttl, retention, reportTo: reportTo?.slice() };
-  const job = new Job(context, await acquire(context, placement, options), options);
+  const job = new Job(context, await acquire(context, placement, options), options, placement.bounds);
+  const commitReported = () => job.commitReported();
+  context.settlements.running.add(commitReported);
   let hasSucceeded = false;
   try {
     const result = await work(job.holding);
     hasSucceeded = true;
     return result;
   } finally {
+    context.settlements.running.delete(commitReported);
     await job.end(hasSucceeded);
   }
 }

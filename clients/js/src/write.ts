@@ -11,6 +11,8 @@ export interface Target extends Omit<Request, 'body' | 'key' | 'sequence'> {
    * undefined, the request gets a sequence. If it is null, the request is not retried once it may have been applied.
    */
   readonly key: string | null | undefined;
+  /** The client has generated the key, and shortened its retention. */
+  readonly hasBriefKey?: boolean;
   /** The caller chose the key, so an earlier call may have sent the same request. */
   readonly mayRepeat: boolean;
   /** The counter doesn't store a rejection of this request, so a delayed attempt can still succeed after one. */

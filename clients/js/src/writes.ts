@@ -1,8 +1,10 @@
 /** Sums and sends writes, retrying each across the nodes until its outcome is known. */
 
 import { allowanceOf } from './allowance.ts';
+import { retryContention } from './contention.ts';
 import {
   Blocked,
+  Contention,
   HoldEnded,
   type HoldStatus,
   Mismatch,
@@ -49,8 +51,8 @@ export class Writes {
   readonly #urgent: Lane;
   /** They wait for urgent writes, which must not delay the ordinary ones. */
   readonly #newHolds: Lane;
-  /** The holds for which an earlier call has left an attempt that may still place them. */
-  readonly #holdsInDoubt = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
+  /** The holds and grants for which an earlier call has left an attempt that may still succeed. */
+  readonly #inDoubt = new RecentSet<[path: string]>(MAX_HOLDS_IN_DOUBT);
   /** The counters that responses have shown to be under a policy, which must decide on each amount separately. */
   readonly #governed = new RecentSet<[name: string]>(MAX_GOVERNED);
   /** The counters that responses to adds have shown to have none. Most other responses never name a plan. */
@@ -75,15 +77,25 @@ export class Writes {
         return share;
       }
     } catch (error) {
-      if (error !== SPLIT) throw error;
+      if (error !== SPLIT && !(error instanceof Contention)) throw error;
       this.#governed.add(target.name);
     }
-    const { reply } = await this.#one(this.#writeTo(target), `${amount}`, since);
+    const reply = await this.add(target, amount, since);
     if (reply.json.plan === undefined) {
       this.#governed.delete(target.name);
       this.#plain.add(target.name);
     }
     return { reply, later: 0n, sum: amount };
+  }
+
+  /** Adds an amount in a request of its own. */
+  add(target: Target, amount: bigint, since = performance.now()): Promise<Reply> {
+    return this.uncontended(target.mayRepeat, () => this.one(target, `${amount}`, since), since);
+  }
+
+  /** Has `send` start over after contention, with a new key, unless the caller chose the key. */
+  uncontended<T>(isKeyChosen: boolean, send: () => Promise<T>, since: number): Promise<T> {
+    return isKeyChosen ? send() : retryContention(since + this.#timeoutMs, send);
   }
 
   /** While one request is in flight, later amounts with the same target are summed. */
@@ -109,17 +121,17 @@ export class Writes {
     return (await this.#one(this.#writeTo(target), body, since)).reply;
   }
 
-  /** Places a hold. The advice after `Unknown` is to call again with the same ID, so that call inherits the doubt. */
-  async place(target: Target & { readonly key: string }, body: string, since: number): Promise<Reply> {
-    const { name, key } = target;
+  /** Places a hold or a grant. The advice after `Unknown` is to call again with the same ID, so that call inherits the doubt. */
+  async place(target: Target, body: string, since?: number): Promise<Reply> {
+    const [path = ''] = target.path.split('?');
     const write = this.#writeTo(target);
-    write.isInDoubt = this.#holdsInDoubt.has(name, key);
+    write.isInDoubt = this.#inDoubt.has(path);
     try {
       const { reply } = await this.#one(write, body, since);
-      this.#holdsInDoubt.delete(name, key);
+      this.#inDoubt.delete(path);
       return reply;
     } catch (error) {
-      if (error instanceof Unknown && write.isInDoubt) this.#holdsInDoubt.add(name, key);
+      if (error instanceof Unknown && write.isInDoubt) this.#inDoubt.add(path);
       throw error;
     }
   }
@@ -226,11 +238,16 @@ export class Writes {
       if (!write.isAwaited) return null;
       // A different sum is a different request, so it needs its own key.
       if (write.seal() && target.key === undefined) sequence = this.#nextKey(name, sequence);
+      const isRetryInDoubt = write.isInDoubt;
       write.isInDoubt = true;
       target.onSend?.();
       if (target.schedule && performance.now() > target.schedule.dueAt)
         this.#urgent.overdueAt = performance.now();
-      return requestOf(target, body(), sequence);
+      return requestOf(
+        isRetryInDoubt && target.hasBriefKey ? withFullRetention(target) : target,
+        body(),
+        sequence,
+      );
     };
     const steps = target.names === undefined ? 1 : ALL_OR_NOTHING_STEPS;
     const sender = { isBatchable, isUrgent, steps, prepare, onSlow: isSingleShot ? onSlow : undefined };
@@ -288,7 +305,8 @@ export class Writes {
     if (denial !== null) result ??= permanentFailure(write, denial.reply);
     if (sequence !== null) this.#keys.release(name, sequence);
     // Some of the amounts may fit, even though their sum doesn't.
-    if (result instanceof OutOfBounds && write.isCombined) write.failed(SPLIT);
+    if ((result instanceof OutOfBounds || result instanceof Contention) && write.isCombined)
+      write.failed(SPLIT);
     else if (result === null || result instanceof Error) write.failed(result ?? write.failure(write.reason));
     else {
       write.succeeded(result);
@@ -304,6 +322,12 @@ export class Writes {
 
 const TOKEN_REJECTED = ['token-needed', 'not-allowed'];
 const SEQUENCE_REJECTED = ['key-ahead', 'key-too-old', 'key-superseded'];
+
+/** The attempt in doubt may be waiting in a frozen node, and would count again if that woke up after the key was forgotten. */
+function withFullRetention(target: Target): Target {
+  const { 'Idempotency-TTL': _, ...headers } = target.headers;
+  return { ...target, headers };
+}
 
 function requestOf({ method, path, headers, key }: Target, body: string, sequence: Key | null): Request {
   const own = 'Idempotency-Key' in headers ? (key as string) : undefined;
@@ -337,6 +361,9 @@ function resultOf(target: Target, reply: Reply, wasInDoubt: boolean): Reply | Er
   if (MISMATCHES.includes(code)) return new Mismatch(code, detail);
   if (outcome !== 'refused' && !NOT_BOUNDS.includes(code)) return null;
   const rejection = rejectionOf(target.name, reply, detail);
+  // A stored rejection doesn't have its reason, which may have been contention. A new key finds out.
+  if (rejection instanceof OutOfBounds && rejection.replayed && target.names && !target.mayRepeat)
+    return new Contention('contention', detail);
   // Only a stored rejection settles the earlier attempts too.
   return wasInDoubt && target.forgetsRejection ? unknown(target, reason, rejection) : rejection;
 }
@@ -352,6 +379,7 @@ function rejectionOf(name: string, reply: Reply, detail: string): QuorateError {
     const Rejection = code === 'blocked' ? Blocked : NoPlan;
     return new Rejection(code, detail, counter, value, retryAfter, allowance, isReplayed(reply));
   }
+  if (code === 'contention' || code === 'request-aborted') return new Contention(code, detail);
   // A rejection without a value is that of a grant, or of a counter that is too large for bounds and keys.
   if (NOT_BOUNDS.includes(code) || !isInteger(json.value)) return notCounted(code, reason);
   return new OutOfBounds(

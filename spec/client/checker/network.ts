@@ -18,9 +18,7 @@ const HAS_HOLD = /\/holds\/|hold=/;
 /** From a proxy that doesn't allow the path of batches. */
 const NOT_FOUND = { status: 404 };
 
-const batchIn = ({
-  body,
-}: RequestInit): { readonly path: string; readonly key?: string; readonly sequence?: string }[] =>
+const batchIn = ({ body }: RequestInit): (Keying & { readonly path: string })[] =>
   JSON.parse(String(body)).requests;
 
 /** A proxy can end a broken response as if it were whole. */
@@ -29,7 +27,7 @@ async function cutOff(response: Response, random: SeededRandom): Promise<Respons
   return new Response(text.slice(0, random.below(text.length)), response);
 }
 
-/** The faults that a test can order. After all but `stuck`, the node has applied the request. */
+/** The faults that a test can order. After all but `stuck` and the rejections, the node has applied the request. */
 const SCRIPTED = {
   'response lost': () => Promise.reject(reset()),
   /** The response is lost, and the network goes down. */
@@ -41,9 +39,33 @@ const SCRIPTED = {
     const headers = { 'Quorate-Error': 'outcome-unknown', 'Counter-Outcome': 'unknown' };
     return Response.json({ code: 'outcome-unknown', detail: 'not confirmed' }, { status: 520, headers });
   },
+  contention: () => refusal('contention'),
+  'request-aborted': () => refusal('request-aborted'),
   "a proxy's 409": () => new Response('the request was canceled', { status: 409 }),
   "a proxy's 200": () => new Response('<html>Down for maintenance</html>'),
 };
+
+function refusal(code: string): Response {
+  const headers = { 'Quorate-Error': code, 'Counter-Outcome': 'refused', 'Retry-After': '1' };
+  return Response.json(
+    { code, detail: 'nothing was changed', value: '0', held: '0' },
+    { status: 409, headers },
+  );
+}
+
+/** What makes a write safe to retry, whether it was sent alone or in a batch. */
+export interface Keying {
+  readonly key?: string | undefined;
+  readonly sequence?: string | undefined;
+  readonly retention?: string | undefined;
+}
+
+function keyingOf({ headers }: RequestInit): Keying {
+  const [key, sequence, retention] = ['Key', 'Sequence', 'TTL'].map(
+    (name) => new Headers(headers).get(`Idempotency-${name}`) ?? undefined,
+  );
+  return { key, sequence, retention };
+}
 
 export type ScriptedFault = keyof typeof SCRIPTED;
 
@@ -54,6 +76,8 @@ export class Network {
   isDown = false;
   /** How many batches the client has sent. */
   batches = 0;
+  /** Of each write that the client has sent. */
+  readonly writes: Keying[] = [];
   readonly #random: SeededRandom;
   readonly #distanceMs: number;
   #faultRate: number;
@@ -74,6 +98,7 @@ export class Network {
     const random = this.#random;
     const batch = String(url).endsWith('/counters/batch') ? batchIn(request) : null;
     if (batch !== null) this.batches += 1;
+    if (request.method !== 'GET') this.writes.push(...(batch ?? [keyingOf(request)]));
     // A request that has left the client arrives even if the client gives up on it.
     const deliver = (after?: Promise<void>, body = request.body ?? null) => {
       const response = Promise.resolve(after).then(async () => {
@@ -88,6 +113,8 @@ export class Network {
     const aborted = () =>
       new Promise<never>((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)));
     const scripted = request.method === 'GET' ? undefined : this.#script.shift();
+    if (scripted?.fault === 'contention' || scripted?.fault === 'request-aborted')
+      return SCRIPTED[scripted.fault]();
     if (scripted !== undefined) {
       this.isDown = scripted.fault === 'outage';
       const delivered = deliver(scripted.fault === 'stuck' ? this.#healed.promise : undefined);

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
 import type { Network } from './network.ts';
 
 const HOP_BY_HOP = ['host', 'connection', 'keep-alive', 'content-length', 'transfer-encoding'];
@@ -37,12 +38,16 @@ export async function startProxy(network: Network, nodes: readonly string[]) {
 async function forward(network: Network, node: string, incoming: IncomingMessage, outgoing: ServerResponse) {
   const hungUp = new AbortController();
   outgoing.once('close', () => hungUp.abort());
-  const response = await network.fetch(`${node}${incoming.url}`, {
+  // A network delivers whole responses, and that of a watch never ends.
+  const isWatch = incoming.headers.accept?.includes('text/event-stream') === true;
+  const response = await (isWatch ? fetch : network.fetch)(`${node}${incoming.url}`, {
     method: `${incoming.method}`,
     headers: endToEnd(Object.entries(incoming.headers)),
     body: (await text(incoming)) || null,
     signal: hungUp.signal,
   });
+  if (isWatch)
+    return pipeline(response.body ?? [], outgoing.writeHead(response.status, endToEnd(response.headers)));
   const body = await response.text();
   outgoing.writeHead(response.status, endToEnd(response.headers)).end(body);
 }

@@ -17,7 +17,8 @@ import { Network } from '../checker/network.ts';
 import { startProxy } from '../checker/proxy.ts';
 import { hasGo, PYTHON, PYTHON_ENV } from '../toolchains.ts';
 import { Driver } from './driver.ts';
-import { type Run, SCENARIOS, type Scenario } from './table.ts';
+import type { Run, Scenario } from './run.ts';
+import { SCENARIOS } from './table.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-spec-'));
 
@@ -56,7 +57,19 @@ function saveTokens(): void {
 
 saveTokens();
 writeFileSync(secretFile, hashOf('peers'), { mode: 0o600 });
-const cluster = await ProcessCluster.spawn(3, ['--tokens', tokenFile, '--secret', secretFile]);
+const policyFile = join(directory, 'policies.yaml');
+writeFileSync(
+  policyFile,
+  'policies: { plan: { prefix: "plan:", expire: never, history: 3, plans: { pro: { limit: 100/year } } } }',
+);
+const cluster = await ProcessCluster.spawn(3, [
+  '--tokens',
+  tokenFile,
+  '--secret',
+  secretFile,
+  '--policies',
+  policyFile,
+]);
 await cluster.configure(ADMIN);
 const [first, healthy] = cluster.nodes as [NodeProcess, NodeProcess];
 const [closedPort] = await freePorts(1);
@@ -84,7 +97,7 @@ let keys = 0;
 /** Retries through a failover. */
 function ask(method: string, path: string, body?: string) {
   keys += 1;
-  const key = path.startsWith('/counter/') && { 'Idempotency-Key': `direct-${keys}` };
+  const key = path.startsWith('/counter/') && method !== 'GET' && { 'Idempotency-Key': `direct-${keys}` };
   const headers = { Authorization: `Bearer ${ADMIN}`, Accept: 'application/json', ...key };
   return eventually(`a node serves ${method} ${path}`, async () => {
     const response = await fetch(`${healthy.url}${path}`, { method, headers, body: body ?? null });
@@ -94,7 +107,7 @@ function ask(method: string, path: string, body?: string) {
 }
 
 async function perform(scenario: Scenario, driver: Driver, token: string, seed: number): Promise<void> {
-  const name = `${token} ü/?#%+${seed}`;
+  const name = `${token} ü/?#%+${seed};`;
   const path = `/counter/${encodeURIComponent(name)}`;
   const network = new Network(new SeededRandom(seed), scenario.faultRate ?? 0);
   const proxy = await startProxy(
@@ -104,6 +117,9 @@ async function perform(scenario: Scenario, driver: Driver, token: string, seed: 
   const defaults = { nodes: proxy.urls, token, timeoutMs: 60_000, attemptTimeoutMs: 30_000 };
   const run: Run = {
     network,
+    name,
+    ask,
+    send: (command) => driver.send(command),
     closedUrl: `http://127.0.0.1:${closedPort}`,
     connect: async (options) => void (await driver.send({ op: 'connect', ...defaults, ...options })),
     add: (fields) => driver.send({ op: 'add', name, ...fields }),
