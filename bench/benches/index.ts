@@ -1,3 +1,4 @@
+import { languages } from '../clients/languages.ts';
 import { TABLE } from '../table/rows.ts';
 import { benchOf } from '../table/runner.ts';
 import { backup } from './backup.ts';
@@ -25,6 +26,7 @@ export const SCENARIOS = [
   join,
   repair,
   usage,
+  languages,
   backup,
   churn,
   soak,
