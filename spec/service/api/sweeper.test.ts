@@ -75,6 +75,8 @@ test.serial('a sweep spares what the customer has done since the erase', async (
   // It makes the erase look as it does in a store of 2.1.
   await site.import(await fileWith(t, await backupOf([{ ...erase, expiresAt: NO_EXPIRY } as never])));
   wait(site, 1_000);
+  // This write evicts the recent entries, so that the read needs the row.
+  await site.send(`POST ${ANN}`, '1');
   t.like(await site.send(`GET ${ANN}/usage`), { periods: { length: periods.length } });
   wait(site, ACTIVITY_RETENTION_MS);
   t.false(leftOf(site, NODES[0]).includes(ERASED_ID));
