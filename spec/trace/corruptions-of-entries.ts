@@ -111,8 +111,8 @@ const ofLookups: readonly Case[] = [
     withRows('stock', ([held, committed]) =>
       change(
         'accept',
-        (line) => String(line.lookups) === committed,
-        () => ({ lookups: [held] }),
+        (line) => listIn(line.lookups)[0] === committed,
+        ({ lookups }) => ({ lookups: listIn(lookups).with(0, held as string) }),
       ),
     ),
     /a lookup agrees with the chosen entry/,

@@ -1,5 +1,6 @@
 import test from 'ava';
 import { type Entry, NO_ENTRIES, withEntry } from '../../src/consensus/register/recent-entries.ts';
+import { ERASE } from '../../src/counter/ops/erase.ts';
 import { HISTORY_ID } from '../../src/counter/state/history-entry.ts';
 import type { CounterState } from '../../src/counter/state/state.ts';
 import { zero } from '../../src/counter/state/state.ts';
@@ -33,6 +34,22 @@ const expiringAt = (expiresAt: number) => ({
   ...second,
   sealed: second.sealed && { ...second.sealed, expiresAt },
   entries: withEntry(NO_ENTRIES, { ...entry, expiresAt }, false),
+});
+
+test('the trace checker allows a sweep to lower the expiry of an empty history entry, and of no other', (t) => {
+  const stored = new FakeRows();
+  const { state } = runOn(stored, zero, 20_000 * DAY, {
+    type: 'restore',
+    value: withClosedDays(9, 20_000 * DAY),
+    overwrite: true,
+  });
+  const sweep = (from: CounterState) => {
+    const row = stored.rows.get(HISTORY_ID) as Entry;
+    const withRow = (one: Entry) => ({ ...from, entries: withEntry(NO_ENTRIES, one, false) });
+    checkHistoryEntry(withRow(row), withRow({ ...row, expiresAt: DAY }), [], { stored });
+  };
+  t.throws(() => sweep(state), { instanceOf: RuleViolation });
+  t.notThrows(() => sweep(runOn(stored, state, 20_000 * DAY, ERASE).state));
 });
 
 const transitions: readonly (readonly [string, CounterState, CounterState, RegExp])[] = [

@@ -31,8 +31,10 @@ export function checkHistoryEntry(
   const [had, has] = [entryOf(before), entryOf(after)];
   if (written && !isDeepStrictEqual(written, earlier)) {
     const previous = earlier ?? had;
+    // A sweep can lower the expiry of an empty entry.
+    const mayBeSwept = decodeHistory(written.content).encoded === '' && written.content === previous?.content;
     // A row that has expired may have been purged, so the proposer can't always follow it.
-    if (previous && previous.expiresAt > stored.horizon)
+    if (previous && previous.expiresAt > stored.horizon && !mayBeSwept)
       demand(
         versionOf(written) > versionOf(previous) && written.expiresAt >= previous.expiresAt,
         'the version of a history entry rises, and its expiry never decreases',
