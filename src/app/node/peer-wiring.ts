@@ -1,0 +1,89 @@
+/** Connects the parts that talk to their counterparts on other nodes to the links. */
+
+import type { Log } from '../../base/observe/log.ts';
+import type { CredentialPeers } from '../../base/security/credential-reload.ts';
+import type { Security } from '../../base/security/security.ts';
+import { nodeEndpoint } from '../../consensus/cluster/addresses.ts';
+import type { Links } from '../../consensus/transport/links.ts';
+import type { Gauges, MeshOptions } from '../../consensus/transport/mesh.ts';
+import { createPeerClient } from '../../consensus/transport/peer-client.ts';
+import { ID_PATH } from '../../consensus/transport/peer-routes.ts';
+import { COUNTER_MACHINE } from '../../counter/machine.ts';
+import { ScriptCache } from '../../protocols/resp/scripts/cache.ts';
+import { decodeScriptMessage, encodeScriptMessage } from '../../protocols/resp/scripts/peer-messages.ts';
+import { PEER_MESSAGES } from '../../service/api/peer-messages.ts';
+import type { Metrics } from '../../service/statistics/metrics.ts';
+import { BillingExchange } from './billing-exchange.ts';
+import { Departures } from './departures.ts';
+import type { Service } from './service.ts';
+
+/** Even a node without `--redis` has one, so that scripts outlive the nodes that use them. */
+export function createScriptCache(links: () => Links, metrics: Metrics): ScriptCache {
+  return new ScriptCache(
+    {
+      alive: () => links().alive(),
+      isSlow: (peer) => links().mesh.isSlow(peer),
+      farthest: () => links().mesh.farthest,
+      send: (to, message) => links().sendApplicationMessage(to, encodeScriptMessage(message)),
+    },
+    metrics.scripts,
+  );
+}
+
+export function createExchanges(service: () => Service, directory: string, log: Log) {
+  return { billing: new BillingExchange(service, directory, log), departures: new Departures(service) };
+}
+
+interface LinkParts {
+  readonly security: Security;
+  readonly scripts: ScriptCache;
+  readonly metrics: Metrics;
+  readonly throttledLog: Log;
+  links(): Links;
+}
+
+/** The links carry the counter's commands, the messages between the script caches, what each node bills by, its request counts, and who is stopping. */
+export function linkOptionsOf(parts: LinkParts, { billing, departures }: ReturnType<typeof createExchanges>) {
+  const { security, scripts, links, metrics, throttledLog } = parts;
+  const application: MeshOptions['application'] = {
+    linkUp(peer) {
+      billing.linkUp(peer);
+      departures.linkUp(peer);
+      scripts.linkUp(peer);
+      metrics.clusterHistory.linkUp(peer, links());
+    },
+    receive(from, message) {
+      if (message.kind === PEER_MESSAGES.billing) billing.receive(from, message);
+      else if (message.kind === PEER_MESSAGES.requestCounts) metrics.clusterHistory.receive(from, message);
+      else if (message.kind === PEER_MESSAGES.departure) departures.receive(from, message);
+      else scripts.receive(from, decodeScriptMessage(message));
+    },
+  };
+  return { machine: COUNTER_MACHINE, application, security, throttledLog, random: Math.random };
+}
+
+export function gaugesOf(service: () => Service): Gauges {
+  return {
+    monotonic: () => performance.now(),
+    cpuTime() {
+      const { user, system } = process.threadCpuUsage();
+      return (user + system) / 1_000;
+    },
+    flushTime: () => service().node.core?.flushTime ?? 0,
+    inboxAge: () => service().node.core?.inboxAge ?? 0,
+  };
+}
+
+/** The other members, for testing reloaded TLS files against them. */
+export function peersOf(service: Service): CredentialPeers {
+  const others = () => service.configuration().actors.filter((address) => address !== service.self);
+  return {
+    host: () => (service.self === null || others().length === 0 ? null : nodeEndpoint(service.self).host),
+    async accepting(security) {
+      const { requestPeer } = createPeerClient(security);
+      const peers = others();
+      const answers = await Promise.all(peers.map((peer) => requestPeer(peer, ID_PATH)));
+      return peers.filter((_, index) => answers[index]?.status === 200);
+    },
+  };
+}
