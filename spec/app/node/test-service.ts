@@ -3,7 +3,8 @@
  * has no timers, so a busy machine can't make a request time out.
  */
 
-import { type ServedNode, Service } from '../../../src/app/node/service.ts';
+import type { ServedNode } from '../../../src/app/node/served-node.ts';
+import { Service } from '../../../src/app/node/service.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS } from '../../../src/base/limits.ts';
 import type { Log } from '../../../src/base/observe/log.ts';
 import { Reachability, readinessOf, reportOf } from '../../../src/consensus/membership/report.ts';

@@ -1,53 +1,29 @@
 /** The node as its clients see it. */
 
-import { COMMIT_TIMEOUT_TICKS, MAX_PENDING_SCAN, READ_TIMEOUT_TICKS } from '../../base/limits.ts';
-import { explain } from '../../base/observe/explain.ts';
+import { COMMIT_TIMEOUT_TICKS, READ_TIMEOUT_TICKS } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';
-import type { ClusterTime } from '../../consensus/cluster/clocks.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
-import { foundersOf, membersOf } from '../../consensus/cluster/membership.ts';
-import { stalenessOf } from '../../consensus/membership/report.ts';
 import type { ConfigRequest, ConfigResult, Readiness } from '../../consensus/membership/results.ts';
 import { RESTORING, storeFailed } from '../../consensus/membership/results.ts';
-import { majority } from '../../consensus/paxos/environment.ts';
-import type { NodeStore, Snapshot } from '../../consensus/store/store.ts';
-import type { SnapshotReply } from '../../consensus/sync/snapshots.ts';
-import { type Assignment, NO_ASSIGNMENT, type Policy } from '../../counter/limits/policy.ts';
-import { stateIn } from '../../counter/machine.ts';
-import { type BatchedOperation, type Operation, rightFor } from '../../counter/operation.ts';
+import type { NodeStore } from '../../consensus/store/store.ts';
+import type { Policy } from '../../counter/limits/policy.ts';
+import { rightFor } from '../../counter/operation.ts';
 import type { Policies } from '../../counter/policy/policies.ts';
-import { HISTORY_ID } from '../../counter/state/history-entry.ts';
-import { hasTtl, valueIn, visibleState } from '../../counter/state/state.ts';
-import { keepsHistory, latestValue, type Value, visibleValue } from '../../counter/value.ts';
+import { valueIn } from '../../counter/state/state.ts';
+import { latestValue } from '../../counter/value.ts';
 import { allOrNothing } from '../../service/api/all-or-nothing.ts';
 import { isWrite } from '../../service/api/creations.ts';
 import { executeUnlessCreating, type SpareKeys, spareKeys } from '../../service/api/disk-full.ts';
 import type {
-  AppliedReply,
   BackupRequest,
   CounterRequest,
-  CounterResult,
   Execute,
-  Export,
-  OpenReport,
-  OpenSnapshot,
   Result,
   Unavailable,
 } from '../../service/api/execute.ts';
-import type { HistoryDone, NoHistory } from '../../service/api/history-reads.ts';
-import { isShadowName } from '../../service/api/names.ts';
 import { PeriodCheck } from '../../service/api/period-check.ts';
 import { withPolicies } from '../../service/api/policies.ts';
-import {
-  failureOf,
-  isolated,
-  NO_TIME,
-  needsEveryNode,
-  type Reasons,
-  resultOf,
-  unavailable,
-} from '../../service/api/reasons.ts';
-import type { CounterCoreReply, CounterDone } from '../../service/api/replies.ts';
+import { failureOf, isolated, type Reasons, unavailable } from '../../service/api/reasons.ts';
 import type {
   ClockStatus,
   ConfigFailure,
@@ -62,8 +38,6 @@ import type {
 import { Shadow } from '../../service/api/shadow.ts';
 import { Shortfalls } from '../../service/api/shortfalls.ts';
 import { Turnstile } from '../../service/api/turnstile.ts';
-import { backupOf, statesUnder } from '../../service/backup/export.ts';
-import type { CounterCore } from '../../service/counter-core.ts';
 import type { Settings } from '../../service/settings.ts';
 import { PolicyMetrics } from '../../service/statistics/policy-metrics.ts';
 import type { BillingExchange } from './billing-exchange.ts';
@@ -71,47 +45,21 @@ import { ClusterNode, type ClusterNodeOptions, ISOLATION_GRACE_TICKS } from './c
 import { HealthLog } from './health.ts';
 import { compareDigests, comparePolicies } from './joining-policies.ts';
 import { handOver, leaderLog, moveLeader } from './leadership.ts';
+import { Scans } from './scans.ts';
+import type { ServedNode } from './served-node.ts';
+import {
+  copiesOf,
+  hasLostMajority,
+  isRestoring,
+  memberReadinessOf,
+  servingCore,
+  unavailableReason,
+} from './standing.ts';
+import { StatsReader } from './stats.ts';
+import { submit } from './submit.ts';
 import { Watches } from './watches.ts';
 
-/** How long a node caches the number of counters that have pending increments. */
-const STATS_MAX_AGE_MS = 1_000;
-
-const UNCONFIGURED =
-  'this node is not configured yet: add it to a cluster with `quorate members add` or POST /config {"actors": ["10.0.0.1", …]}, or recreate a lost cluster from its backups with `quorate restore`';
-
 const STOPPING = unavailable('this node is shutting down; try another');
-
-/** The statistics of a node that has no core. */
-const NO_STATS = {
-  isLeader: false,
-  isPinned: false,
-  priority: 0,
-  term: 0,
-  commitLag: 0,
-  purged: 0,
-  purgedEntries: 0,
-  catchUps: 0,
-  fullResyncs: 0,
-  recovered: 0,
-  unfinishedAge: 0,
-};
-
-/** What the service uses of a `ClusterNode`. None of it involves sockets or timers, so tests can supply it. */
-export interface ServedNode
-  extends Pick<ClusterNode, 'id' | 'core' | 'membership' | 'addressOf' | 'tick' | 'announceStop'>,
-    Pick<
-      ClusterNode,
-      'failure' | 'readiness' | 'report' | 'admissionWarnings' | 'isConnecting' | 'reportOverload'
-    > {
-  readonly repairReason?: ClusterNode['repairReason'];
-  readonly links: Pick<ClusterNode['links'], 'requestPeer'>;
-  readonly clock: ClusterTime & ClockStatus;
-  readonly bootstrap: Pick<ClusterNode['bootstrap'], 'configure' | 'inactiveReason'>;
-  readonly admission: {
-    readonly rejection: ClusterNode['admission']['rejection'];
-    readonly claims: { readonly claimant: Address | null };
-  };
-}
 
 interface ServiceOptions {
   readonly settings: Pick<Settings, 'keyRetention' | 'maxKeys'>;
@@ -153,9 +101,6 @@ function billingDigest(policies: Policies | null): string | null {
   return policies !== null && isBilling ? policies.digest : null;
 }
 
-type ExportRequest = BackupRequest & { readonly type: 'export' };
-type ReportRequest = BackupRequest & { readonly type: 'report' };
-
 export class Service<Node extends ServedNode = ClusterNode> implements NodeService {
   readonly node: Node;
   readonly execute: Execute;
@@ -170,6 +115,8 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   readonly #maxKeys: number;
   readonly #store: ServiceOptions['store'];
   readonly #reasons: Reasons;
+  readonly #scans: Scans;
+  readonly #stats: StatsReader;
   readonly #periods: PeriodCheck;
   readonly #watches = new Watches((counter, done) => {
     // A node without a majority receives no updates, so its watchers would wait forever.
@@ -184,8 +131,6 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   /** Null unless new rows are rejected for lack of space. */
   #spareKeys: SpareKeys | null = null;
 
-  #pending = 0;
-  #pendingAt = -Infinity;
   /** Null during shutdown. */
   #health: HealthLog | null;
   readonly #logLeader: ReturnType<typeof leaderLog>;
@@ -209,19 +154,12 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
       doubts: () => this.node.admissionWarnings,
       rejection: () => this.node.admission.rejection?.reason ?? null,
     };
+    this.#scans = new Scans(node, options.store, this.#reasons);
+    this.#stats = new StatsReader(options.store, this.#maxKeys);
   }
 
   get self(): Address | null {
     return this.node.membership?.address ?? null;
-  }
-
-  /** The core, unless clients must not use it. To them, a node that awaits a restore is like an unconfigured one. */
-  get #servingCore(): CounterCore | null {
-    return this.#isRestoring ? null : this.node.core;
-  }
-
-  get #isRestoring(): boolean {
-    return this.node.core?.members.isRestoring === true;
   }
 
   /** Call this every TICK_MS. */
@@ -272,17 +210,17 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
     // The compiler can't see that each branch produces the result type of its own request.
     const respond = done as (result: Result) => void;
     if (request.type !== 'all or nothing') this.perform(request, respond);
-    else if (this.#servingCore === null) respond(isolated(this.#unavailableReason));
+    else if (servingCore(this.node) === null) respond(isolated(unavailableReason(this.node)));
     else allOrNothing(this.#execute, request, respond, this, this.turnstile);
   };
 
   /** Every request ends up here, and so does each step of an all-or-nothing request. Tests override it to inject faults. */
   protected perform(request: CounterRequest | BackupRequest, respond: (result: Result) => void): void {
     const { core } = this.node;
-    if (this.#isRestoring && !isPartOfImport(request)) respond(isolated(RESTORING));
-    else if (request.type === 'export') this.#export(request, respond);
-    else if (core === null) respond(isolated(this.#unavailableReason));
-    else if (request.type === 'report') this.#report(core, request, respond);
+    if (isRestoring(this.node) && !isPartOfImport(request)) respond(isolated(RESTORING));
+    else if (request.type === 'export') this.#scans.export(request, respond);
+    else if (core === null) respond(isolated(unavailableReason(this.node)));
+    else if (request.type === 'report') this.#scans.report(core, request, respond);
     else if (request.type === 'finalize') {
       const era = core.closeTime(request.time);
       core.finalize(false, (failure) =>
@@ -296,7 +234,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   peek(counter: string, now?: number): ReturnType<NodeService['peek']> {
-    const [core, { clock }] = [this.#servingCore, this.node];
+    const [core, { clock }] = [servingCore(this.node), this.node];
     const state = clock.isSynchronized && !core?.prefetcher.mayBlock(counter) ? core?.peek(counter) : null;
     if (!state) return null;
     const { value, time } = latestValue(valueIn(state), now ?? clock.now);
@@ -304,7 +242,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   mayHaveEntries(counter: string): boolean {
-    return this.#servingCore?.mayHaveEntries(counter) ?? true;
+    return servingCore(this.node)?.mayHaveEntries(counter) ?? true;
   }
 
   policyOf(counter: string): Policy | null {
@@ -320,111 +258,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   list(after: string | null, limit: number, prefix = '', allowsStale = false): Listing | Unavailable {
-    const core = this.#servingCore;
-    if (core === null) return isolated(this.#unavailableReason);
-    const staleness = allowsStale ? null : stalenessOf(core);
-    if (staleness !== null) return core.hasMajority ? unavailable(staleness) : isolated(staleness);
-    return scanned(() => {
-      const registers = core.counters.page(after, limit, prefix);
-      const { now, isSet } = this.node.clock;
-      if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(stateIn(register.chosen))))
-        return unavailable(NO_TIME);
-      const values: [string, Value][] = [];
-      const assignments = new Map<string, Assignment>();
-      const withHolds: string[] = [];
-      for (const { counter, register } of registers) {
-        if (register.chosen === null || isShadowName(counter)) continue;
-        const state = stateIn(register.chosen);
-        const value = visibleValue(valueIn(visibleState(state, core.closed)), now);
-        if (value.exists) values.push([counter, value]);
-        if (value.holds !== null) withHolds.push(counter);
-        if (state.assignment || keepsHistory(value))
-          assignments.set(counter, state.assignment ?? NO_ASSIGNMENT);
-      }
-      const records = registers.map(({ counter }) => counter);
-      return { type: 'page', values, assignments, withHolds, records, next: records[limit - 1] ?? null };
-    });
-  }
-
-  /** A local export needs no running core, and includes votes and sums that are not known to be committed. */
-  #export({ isLocal, selection }: ExportRequest, done: (result: Result<'export'>) => void): void {
-    const { core } = this.node;
-    const from = this.now;
-    const open = () =>
-      this.#open((snapshot) => {
-        const { now, isSynchronized } = this.node.clock;
-        return {
-          type: 'export',
-          taken: { from: Math.min(from, now), to: now },
-          ...backupOf(snapshot, {
-            cluster: foundersOf(this.node.membership),
-            self: isLocal ? this.node.id : null,
-            now,
-            isSynchronized,
-            selection,
-          }),
-        } as const;
-      });
-    if (isLocal) done(open());
-    else if (core === null) done(isolated(this.#unavailableReason));
-    else this.#awaitSnapshot(core, open, done, false);
-  }
-
-  #report(
-    core: CounterCore,
-    { prefix, all, time }: ReportRequest,
-    done: (result: Result<'report'>) => void,
-  ): void {
-    const era = core.closeTime(time);
-    const open = () =>
-      this.#open(
-        (snapshot) =>
-          ({
-            type: 'report',
-            era,
-            counters: { [Symbol.iterator]: () => statesUnder(snapshot, prefix) },
-          }) as const,
-      );
-    if (all) this.#awaitSnapshot(core, open, done, true);
-    else
-      core.finalize(false, (failure) =>
-        failure === null
-          ? this.#awaitSnapshot(core, open, done, false)
-          : done(failureOf(failure, this.#reasons)),
-      );
-  }
-
-  #awaitSnapshot<T extends Export | OpenReport>(
-    core: CounterCore,
-    open: () => T | Unavailable,
-    done: (result: T | Unavailable) => void,
-    all: boolean,
-  ): void {
-    const { addressOf } = this.#reasons;
-    let opened: T | Unavailable;
-    const reopen = () => {
-      opened = open();
-      return opened.type === 'unavailable' ? { close() {} } : opened;
-    };
-    const finish = (reply: SnapshotReply) => {
-      if (reply.type === 'snapshot')
-        done(
-          opened.type === 'unavailable'
-            ? opened
-            : { ...opened, unresponsive: reply.unresponsive.map(addressOf) },
-        );
-      else if (all && lacksMinority(core, reply))
-        done(needsEveryNode('a report of ended periods', reply, this.#reasons));
-      else done(failureOf(reply, this.#reasons));
-    };
-    core.awaitSnapshot(reopen, finish, all);
-  }
-
-  #open<T>(read: (snapshot: Snapshot) => T): (T & OpenSnapshot) | Unavailable {
-    return scanned(() => {
-      const snapshot = this.#store.snapshot();
-      return { ...read(snapshot), unresponsive: [], close: () => snapshot.close() };
-    });
+    return this.#scans.list(after, limit, prefix, allowsStale);
   }
 
   configure(request: ConfigRequest): Promise<ConfigResult> {
@@ -442,7 +276,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   async completeRestore(): Promise<Unavailable | null> {
     const { core, failure } = this.node;
     if (failure !== null) return unavailable(storeFailed(failure));
-    if (core === null) return isolated(this.#unavailableReason);
+    if (core === null) return isolated(unavailableReason(this.node));
     await new Promise<void>((resolve) => core.members.completeRestore(resolve));
     return null;
   }
@@ -473,19 +307,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   memberReadiness(): Readiness {
-    const { failure, readiness } = this.node;
-    if (failure !== null) return { ready: false, reason: storeFailed(failure) };
-    if (readiness === null) {
-      const repair = this.node.repairReason ? { awaitsRepair: true as const } : {};
-      const absent = { ready: false, reason: this.#unavailableReason, ...repair };
-      const { rejection } = this.node.admission;
-      if (rejection !== null) return { ...absent, code: 'node-rejected', rejectedBy: rejection.by };
-      return this.node.bootstrap.inactiveReason === null ? { ...absent, code: 'not-configured' } : absent;
-    }
-    const claimedBy = this.node.admission.claims.claimant;
-    if (claimedBy === null) return readiness;
-    const warning = `${claimedBy} belongs to another cluster that lists this node as a member`;
-    return { ...readiness, reason: `${readiness.reason}; warning: ${warning}`, claimedBy };
+    return memberReadinessOf(this.node);
   }
 
   clockStatus(): ClockStatus {
@@ -510,7 +332,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   isolation(): Isolation | null {
-    if (this.#isRestoring) return { reason: RESTORING, isLasting: true };
+    if (isRestoring(this.node)) return { reason: RESTORING, isLasting: true };
     // An impaired node keeps trying until it disconnects its clients.
     if (this.#isServing || (this.node.core?.hasMajority && this.#isolatedFor < ISOLATION_GRACE_TICKS))
       return null;
@@ -522,24 +344,11 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   get hasLostMajority(): boolean {
-    const [core, { failure }] = [this.#servingCore, this.node];
-    if (core === null || failure !== null || core.hasMajority || this.node.isConnecting) return false;
-    const { membership, isCaughtUp } = core.members;
-    // A node that has never met a peer may have lost its data.
-    if (Object.keys(membership.peers).length === 0) return false;
-    const { voters, before } = membersOf(membership);
-    const isIn = (nodes: typeof voters) => nodes.some(({ name }) => name === membership.self);
-    // A joining node has never served, so the others may well have a majority.
-    return isIn(voters) && (isCaughtUp || isIn(before));
+    return hasLostMajority(this.node);
   }
 
-  /** Until a majority has finished the state transfer, some writes may be only at a majority of the previous voters. */
   get copies(): number {
-    const members = this.node.core?.members;
-    if (members === undefined) return 0;
-    const { voters, before } = membersOf(members.membership);
-    const transferred = voters.filter(({ name }) => members.carriedOver(name) === 1);
-    return Math.min(majority(voters.length), Math.max(majority(before.length), transferred.length));
+    return copiesOf(this.node);
   }
 
   get farthest(): number {
@@ -559,44 +368,7 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
   }
 
   stats(): NodeStats {
-    const now = performance.now();
-    if (now - this.#pendingAt >= STATS_MAX_AGE_MS) {
-      this.#pendingAt = now;
-      this.#pending = this.#store.allPending(null, MAX_PENDING_SCAN).length;
-    }
-    const {
-      isLeader,
-      isPinned,
-      priority,
-      term,
-      commitLag,
-      purged,
-      purgedEntries,
-      catchUps,
-      fullResyncs,
-      recovered,
-      unfinishedAge,
-    } = this.node.core?.stats ?? NO_STATS;
-    return {
-      records: this.#store.size(),
-      purged,
-      keys: { stored: this.#store.entryCount(), max: this.#maxKeys, purged: purgedEntries },
-      isLeader,
-      isPinned,
-      priority,
-      term,
-      commitLag: commitLag / 1_000,
-      catchUps: { incremental: catchUps - fullResyncs, full: fullResyncs },
-      pending: this.#pending,
-      recovery: { recovered, unfinishedAge: unfinishedAge / 1_000 },
-    };
-  }
-
-  /** Why `#servingCore` is null. */
-  get #unavailableReason(): string {
-    if (this.#isRestoring) return RESTORING;
-    const { repairReason, admission, bootstrap } = this.node;
-    return repairReason ?? admission.rejection?.reason ?? bootstrap.inactiveReason ?? UNCONFIGURED;
+    return this.#stats.read(this.node.core);
   }
 
   /** Fails the readiness check, so that load balancers stop sending requests, and hands over the leadership. */
@@ -613,100 +385,4 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
 function isPartOfImport(request: CounterRequest | BackupRequest): boolean {
   if (request.type === 'horizon') return true;
   return request.type === 'operations' && request.operations.every((one) => rightFor(one) === 'admin');
-}
-
-/** Passes a request to the core, and translates the reply into a result for the client. */
-export function submit(
-  core: CounterCore,
-  request: CounterRequest,
-  reasons: Reasons,
-  done: (result: CounterResult) => void,
-): void {
-  const { prefetcher } = core;
-  if (prefetcher.isActive)
-    prefetcher.request(request.counter, entryIdsOf(request), (isReady) =>
-      isReady ? dispatch(core, request, reasons, done) : done(resultOf({ type: 'overloaded' }, reasons)),
-    );
-  else dispatch(core, request, reasons, done);
-}
-
-function entryIdsOf(request: CounterRequest): string[] {
-  if (request.type === 'operations') return request.operations.flatMap(({ key }) => key?.id ?? []);
-  return 'withHistory' in request && request.withHistory ? [HISTORY_ID] : [];
-}
-
-function dispatch(
-  core: CounterCore,
-  request: CounterRequest,
-  reasons: Reasons,
-  done: (result: CounterResult) => void,
-): void {
-  const { counter } = request;
-  const respond: HistoryDone = (reply) => done(resultOf(reply, reasons));
-  switch (request.type) {
-    case 'sum':
-      core.increment(counter, request.amount, respond);
-      break;
-    case 'operations': {
-      const { operations } = request;
-      if (operations.length === 1) core.apply(counter, operations[0] as BatchedOperation, respond);
-      else
-        core.transact(counter, operations as readonly Operation[], (replies) => {
-          // The operations succeed or fail together.
-          const failure = replies.find(({ type }) => type !== 'applied');
-          if (failure === undefined) done({ type: 'applied', replies: replies as readonly AppliedReply[] });
-          else respond(failure);
-        });
-      break;
-    }
-    case 'local read':
-      read(core, request, respond);
-      break;
-    case 'linearizable read':
-      read(core, request, (reply) =>
-        request.all && lacksMinority(core, reply)
-          ? done(needsEveryNode('this read', reply, reasons))
-          : respond(reply),
-      );
-      break;
-    case 'entries':
-      core.listEntries(request, (reply) =>
-        done(reply.type === 'entries' ? reply : failureOf(reply, reasons)),
-      );
-      break;
-    default:
-      request satisfies never;
-  }
-}
-
-type ReadRequest = CounterRequest & { readonly type: 'local read' | 'linearizable read' };
-
-function read(core: CounterCore, request: ReadRequest, done: HistoryDone): void {
-  if (request.withHistory)
-    core.readWithHistory(request.counter, (found) => readState(core, request, found), done);
-  else readState(core, request, done);
-}
-
-function readState(core: CounterCore, request: ReadRequest, done: CounterDone): void {
-  const { counter } = request;
-  if (request.type === 'local read') core.value(counter, done);
-  else if (request.isEager && !request.all) core.readEagerly(counter, done);
-  else core.read(counter, request.all, done);
-}
-
-/** Whether a request that needs every node has failed although this node isn't isolated. */
-function lacksMinority(
-  core: CounterCore,
-  reply: CounterCoreReply | NoHistory,
-): reply is CounterCoreReply & { readonly type: 'no majority' } {
-  return reply.type === 'no majority' && reply.unresponsive.length > 0 && core.hasMajority;
-}
-
-/** Runs a scan of the local store, and reports a read error as `unavailable`. */
-function scanned<T extends Listing | OpenSnapshot | Unavailable>(scan: () => T): T | Unavailable {
-  try {
-    return scan();
-  } catch (error) {
-    return unavailable(`this node's store cannot be read: ${explain(error)}`);
-  }
 }

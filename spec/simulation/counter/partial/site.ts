@@ -1,6 +1,6 @@
 /** Simulated nodes that also run the real mesh, links and wire format, over ordered connections with a bandwidth. */
 
-import { submit } from '../../../../src/app/node/service.ts';
+import { submit } from '../../../../src/app/node/submit.ts';
 import { HEADER_BYTES } from '../../../../src/consensus/codec/frame.ts';
 import { readinessOf } from '../../../../src/consensus/membership/report.ts';
 import type { NodeId } from '../../../../src/consensus/paxos/ballot.ts';
