@@ -105,14 +105,14 @@ export const MEMBERS_MUTANTS: readonly Mutant[] = inSimulation('changes', [
   {
     name: 'the records of a node that is gone are kept',
     breaks: 'Membership changes: origins',
-    file: 'consensus/cluster/environment.ts',
+    file: 'consensus/cluster/ack-numbers.ts',
     from: '(this.gone.length > 0 && this.gone.includes(origin))',
     to: 'false',
   },
   {
     name: 'the records of a departing node are dropped before it has drained',
     breaks: 'Membership changes: origins',
-    file: 'consensus/cluster/environment.ts',
+    file: 'consensus/cluster/ack-numbers.ts',
     from: '(this.gone.length > 0 && this.gone.includes(origin))',
     to: 'this.gone.includes(origin) || this.leavers.includes(origin)',
   },

@@ -14,7 +14,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
   {
     name: 'the quorum ignores distance',
     breaks: 'Distances, 2',
-    file: 'consensus/cluster/environment.ts',
+    file: 'consensus/cluster/quorums.ts',
     from: ' || distance(a) - distance(b))',
     to: ')',
   },
@@ -22,7 +22,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
     name: 'the hedge ignores distance',
     breaks: 'Distances, 2',
     file: 'consensus/cluster/environment.ts',
-    from: 'Math.max(this.#adaptiveTimeout.hedge, this.#quorumTimeout)',
+    from: 'Math.max(this.#adaptiveTimeout.hedge, this.#quorums.timeout)',
     to: 'MIN_HEDGE_TICKS',
   },
   {

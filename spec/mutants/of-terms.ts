@@ -271,14 +271,14 @@ export const TERMS_MUTANTS: readonly Mutant[] = inSimulation('lifecycle', [
   {
     name: 'a batch is acknowledged while its origin waits for it',
     breaks: 'Ack numbers, 1',
-    file: 'consensus/cluster/environment.ts',
+    file: 'consensus/cluster/ack-numbers.ts',
     from: 'this.#open.lowest() ?? this.#sequence + 1',
     to: 'this.#sequence + 1',
   },
   {
     name: 'a pending batch is acknowledged',
     breaks: 'Ack numbers, 1',
-    file: 'consensus/cluster/environment.ts',
+    file: 'consensus/cluster/ack-numbers.ts',
     from: 'sequence }, this.#lowestPending)',
     to: 'sequence }, null)',
   },

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { MIN_ADAPTIVE_TIMEOUT_TICKS } from '../../../src/base/limits.ts';
-import { MIN_HEDGE_TICKS } from '../../../src/consensus/cluster/environment.ts';
+import { MIN_HEDGE_TICKS } from '../../../src/consensus/cluster/adaptive-timeout.ts';
 import { accepted, promise } from './messages.ts';
 import { TestNode } from './test-node.ts';
 

@@ -1,5 +1,6 @@
 import test from 'ava';
-import { NodeEnvironment, SLOW_VOTER_COOLDOWN_TICKS } from '../../../src/consensus/cluster/environment.ts';
+import { NodeEnvironment } from '../../../src/consensus/cluster/environment.ts';
+import { SLOW_VOTER_COOLDOWN_TICKS } from '../../../src/consensus/cluster/quorums.ts';
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
 import { synchronizedClock } from '../cluster/clock.ts';

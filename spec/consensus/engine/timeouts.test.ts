@@ -1,7 +1,8 @@
 /** docs/internals/protocol.md, "Timeouts". spec/simulation/far-nodes.test.ts checks that they are long enough. */
 import test from 'ava';
 import { COMMIT_TIMEOUT_TICKS } from '../../../src/base/limits.ts';
-import { NEW_VOTERS_TICKS, NodeEnvironment, UNMEASURED } from '../../../src/consensus/cluster/environment.ts';
+import { NEW_VOTERS_TICKS, NodeEnvironment } from '../../../src/consensus/cluster/environment.ts';
+import { UNMEASURED } from '../../../src/consensus/cluster/network-health.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
 import { atDistance, linkTimings } from '../../../src/consensus/transport/timings.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';

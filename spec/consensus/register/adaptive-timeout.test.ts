@@ -1,6 +1,6 @@
 import test from 'ava';
 import { MIN_ADAPTIVE_TIMEOUT_TICKS } from '../../../src/base/limits.ts';
-import { AdaptiveTimeout } from '../../../src/consensus/cluster/environment.ts';
+import { AdaptiveTimeout } from '../../../src/consensus/cluster/adaptive-timeout.ts';
 import { SumBatcherDriver } from './sum-batcher-driver.ts';
 
 test('time spent waiting for a majority does not count toward the adaptive timeout', (t) => {

@@ -101,7 +101,10 @@ export class StolenIdentity extends Error {
 }
 
 /** Throws StolenIdentity if this node can't have sent `applied`, which the cluster knows as one of its batches. */
-export function checkOwnBatch({ self, incarnation, lastSequence }: Environment, applied: BatchNumber): void {
+export function checkOwnBatch(
+  { self, incarnation, lastSequence }: Pick<Environment, 'self' | 'incarnation' | 'lastSequence'>,
+  applied: BatchNumber,
+): void {
   if ((applied.incarnation - incarnation || applied.sequence - lastSequence) <= 0) return;
   throw new StolenIdentity(
     `the cluster has applied batch ${applied.incarnation}.${applied.sequence} from ${self}, but the last batch that this ` +

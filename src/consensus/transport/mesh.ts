@@ -18,8 +18,8 @@ import {
 import type { Log } from '../../base/observe/log.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
-import type { NetworkHealth } from '../cluster/environment.ts';
 import type { ApplicationMessage, PeerMessage, Probe, Segment } from '../cluster/messages.ts';
+import type { NetworkHealth } from '../cluster/network-health.ts';
 import { type LinkState, Suspicion, Topology } from '../cluster/topology.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Random } from '../paxos/environment.ts';
