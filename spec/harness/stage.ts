@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { SLOW_LINK_COOLDOWN_MS } from '../../src/consensus/transport/mesh.ts';
+import { SLOW_LINK_COOLDOWN_MS } from '../../src/consensus/transport/detour.ts';
 import type { Cut } from '../../testbed/network/network.ts';
 import type { SeededRandom } from '../../testbed/random.ts';
 import type { Load } from '../history/load.ts';

@@ -7,7 +7,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = inSimulation('placement', [
   {
     name: 'distance counts as slowness',
     breaks: 'Distances, 1',
-    file: 'consensus/transport/mesh.ts',
+    file: 'consensus/transport/measurements.ts',
     from: 'Math.max(0, sample - distance.allowance)',
     to: 'sample',
   },

@@ -2,9 +2,9 @@
 import test from 'ava';
 import { SLOW_COOLDOWN_MS, ticks } from '../../../src/base/limits.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
+import { SLOW_LINK_COOLDOWN_MS } from '../../../src/consensus/transport/detour.ts';
 import { GONE } from '../../../src/consensus/transport/hello.ts';
 import type { Link } from '../../../src/consensus/transport/link.ts';
-import { SLOW_LINK_COOLDOWN_MS } from '../../../src/consensus/transport/mesh.ts';
 import { IDLE_PADDING_INTERVAL_MS } from '../../../src/consensus/transport/prober.ts';
 import { CUT, starve } from '../../simulation/counter/partial/faults.ts';
 import { INTACT, type Machine, Site, type Wire } from '../../simulation/counter/partial/site.ts';
