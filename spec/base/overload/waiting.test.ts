@@ -12,7 +12,7 @@ import { Pool } from '../../../src/base/overload/pool.ts';
 import { budgetsFor } from '../../../src/base/runtime/memory.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import { SHOULD_RATE_LIMIT } from '../../../src/protocols/grpc/methods.ts';
-import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/connection.ts';
+import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/executor.ts';
 import { Client, Pools } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import type { Tokens } from '../../../src/service/auth/tokens.ts';

@@ -12,7 +12,7 @@ import {
 import { unlessGiven } from '../../../src/base/runtime/node-command.ts';
 import { YoungGeneration } from '../../../src/base/runtime/young-generation.ts';
 import { JOURNAL_BYTES } from '../../../src/consensus/store/journal/journal.ts';
-import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/connection.ts';
+import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/executor.ts';
 import { SCRIPT_CACHE_BYTES } from '../../../src/protocols/resp/scripts/fair-lru.ts';
 import { SCRIPT_THREAD_BYTES } from '../../../src/protocols/resp/scripts/threads.ts';
 

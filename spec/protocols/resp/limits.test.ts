@@ -13,7 +13,7 @@ import {
 import { UNLIMITED } from '../../../src/base/overload/connection-limits.ts';
 import { OPEN } from '../../../src/base/security/security.ts';
 import { OPERATIONS_PER_SLICE } from '../../../src/protocols/resp/actions.ts';
-import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/connection.ts';
+import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/executor.ts';
 import { WORK_PER_CONNECTION, WORK_PER_TURN } from '../../../src/protocols/resp/server.ts';
 import { eventually } from '../../../testbed/cluster/processes.ts';
 import type { Intercept, TestService, TestServiceOptions } from '../../app/node/test-service.ts';
