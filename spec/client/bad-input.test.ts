@@ -46,7 +46,7 @@ for (const [what, call, message] of [
   [
     'the option replace',
     (q) => q.setPlan('a', { plan: 'pro' }, { replace: true } as never),
-    /^replace was removed/,
+    /^unknown option "replace"/,
   ],
   [
     'a string as force',
@@ -56,7 +56,7 @@ for (const [what, call, message] of [
   [
     'force for a job',
     (q) => q.withHold('a', 1, { force: true } as never, () => {}),
-    /^force applies only to commit/,
+    /^unknown option "force"/,
   ],
   ['an empty key', (q) => q.add('a', 1, { key: '' }), /^a key must be 1 to 255 bytes long; got 0$/],
   ['a long key', (q) => q.set('a', 1, { key: 'ä'.repeat(128) }), /^a key must be .*; got 256$/],

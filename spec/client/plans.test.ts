@@ -108,12 +108,6 @@ test.serial(
     t.like(await run('override end api:cli abuse'), { code: 0 });
     t.regex((await run('activity api:cli')).output, /abuse.*\n.*abuse.*scraping\n.*metered/);
     t.deepEqual(await set('metered --zone default'), { plan: 'metered', revision: 3 });
-    for (const [removed, advice] of [
-      ['plan set api:cli free --replace', /always replaces/],
-      ['plan set api:cli free --unset max', /--unset was removed/],
-      ['usage --retain', /--retain/],
-    ] as const)
-      t.regex((await run(removed)).errors, advice);
   },
 );
 

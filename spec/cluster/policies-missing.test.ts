@@ -98,7 +98,7 @@ test.serial('a founder without the policy file admits no usage, through any inte
   const call = rateLimitClient(t, lacking.grpcAddress);
   for (const one of [descriptor('api=acme'), descriptor('api=acme', 0), descriptor('api=acme', 1, '5/HOUR')])
     t.is((await call([one])).code, 'UNAVAILABLE');
-  for (const options of ['id=X-Customer', 'id=X-Customer&limit=5/1m&cost=0&unavailable=allow']) {
+  for (const options of ['id=X-Customer', 'id=X-Customer&limit=5/1m&cost=0']) {
     const headers = { 'Quorate-Limit': options, 'X-Customer': 'acme' };
     t.is((await fetch(`${lacking.url}/gateway/edge%2Fapi=`, { headers })).status, 503);
   }

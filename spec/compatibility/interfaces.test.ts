@@ -16,6 +16,8 @@ const EXCEPTIONS: Record<string, RegExp> = {
   '`--minority reject` is the default': /^quorate start --minority lost: default/,
   'Rename `QUORATE_NODE` to `QUORATE_NODES`': /--node lost: variable QUORATE_NODE$/,
   'The cluster version is gone': /(clusterVersion|quorate_cluster_version_info) was removed$/,
+  'Remove `unavailable=allow`': /^GET \/gateway\/\{name\} 200.body.application\/json.outcome was removed$/,
+  'The options of 1.x are unknown': /^quorate [a-z ]+ --(history|plan|replace|unset|retain) was removed$/,
 };
 
 const releases = globSync('*/openapi.ndjson', { cwd: RELEASES }).map(dirname);

@@ -1,4 +1,4 @@
-/** Follows docs/upgrade.md on three real nodes, from the backup and the report that the last code of 1.x has left. */
+/** Follows docs/upgrade.md on three real nodes, from the backup and the report that 1.2.0 has left. */
 import { execFile } from 'node:child_process';
 import { copyFile, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { blocksOf } from '../markdown.ts';
 import { FEBRUARY, POLICIES } from './scenario.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-const RELEASE = join(import.meta.dirname, 'releases/1.3.0-dev');
+const RELEASE = join(import.meta.dirname, 'releases/1.2.0');
 const COLUMNS = 'name,plan,unit,zone,start,end,used,included,credited,over'.split(',');
 
 const cwd = await createDirectory();

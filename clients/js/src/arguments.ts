@@ -170,16 +170,6 @@ export function bodyOf(charges: readonly Charge[]): string {
 /** A string such as "false" must not turn one of these options on. */
 const FLAGS = ['erase', 'force', 'saturate'];
 
-/** What replaces the options of version 1 that are gone. */
-const REMOVED = new Map([
-  ['force', 'force applies only to commit; withHold and withHolds always count the work that was done'],
-  ['history', 'history was removed; put it in a policy for the counter'],
-  [
-    'replace',
-    'replace was removed, because setPlan always replaces; for a raise or a block, use setOverride',
-  ],
-]);
-
 /** Ignoring a misspelled option would silently drop a bound, a TTL or a key. */
 export function checkOptions(options: object, known: readonly string[], what = 'options'): void {
   // Catches `set(name, value, 60)`, which the check for unknown keys would miss.
@@ -187,9 +177,7 @@ export function checkOptions(options: object, known: readonly string[], what = '
     throw invalid(`${what} must be an object; got ${show(options)}`);
   for (const [name, value] of Object.entries(options)) {
     if (!known.includes(name))
-      throw invalid(
-        REMOVED.get(name) ?? `unknown option ${show(name)}; valid options are ${known.join(', ')}`,
-      );
+      throw invalid(`unknown option ${show(name)}; valid options are ${known.join(', ')}`);
     if (FLAGS.includes(name) && value !== undefined && typeof value !== 'boolean')
       throw invalid(`${name} must be true or false; got ${show(value)}`);
   }

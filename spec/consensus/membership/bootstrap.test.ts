@@ -146,7 +146,7 @@ test.serial('a first list that has one node under two addresses is rejected', as
 
 /** Restarts the node that the others dial, while `count` of them are frozen: they respond to its hello, but don't dial. */
 async function restartBefore(t: ExecutionContext, count: number) {
-  const all = await machines(t, 3, { headers: { 'quorate-limit': 'limit=9/1h&unavailable=allow' } });
+  const all = await machines(t, 3);
   const peers = all.slice(0, 3).sort((a, b) => (dials(a.address, b.address) ? -1 : 1));
   const node = peers.pop() as Machine;
   // The node needs the leader to catch up.
@@ -176,11 +176,4 @@ test.serial('a peer that responds but never connects delays readiness only brief
   const { node } = await restartBefore(t, 1);
   node.thaw();
   await t.notThrowsAsync(node.says('/readyz', /^200/));
-});
-
-test.serial('a restarted node does not fail open while it opens its links', async (t) => {
-  const { node } = await restartBefore(t, 2);
-  t.regex(await node.ask('/gateway/a'), /^503/);
-  for (let tick = 0; tick < ISOLATION_GRACE_TICKS; tick += 1) node.service?.tick();
-  t.regex(await node.ask('/gateway/a'), /^200 not-counted/);
 });

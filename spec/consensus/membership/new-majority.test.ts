@@ -92,13 +92,3 @@ test.serial('reports and imports wait for the new nodes to confirm the time', as
   a.thaw();
   for (const response of await Promise.all(responses)) t.regex(response, /^200/);
 });
-
-test.serial('a joining node does not fail open before it has reached a majority', async (t) => {
-  const all = await machines(t, 1, { headers: { 'quorate-limit': 'limit=9/1h&unavailable=allow' } });
-  const [a, b, ...others] = all;
-  await begin(a, all);
-  for (const node of [a, b]) cut(node, ...others);
-  a.thaw();
-  await b.says('/readyz', /2 of 5/);
-  t.regex(await b.ask('/gateway/a'), /^503/);
-});

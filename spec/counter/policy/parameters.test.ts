@@ -18,7 +18,7 @@ test('warn and unlimited work without a policy, in a query and in JSON', async (
 test('history or an invalid warn gets a 400 that changes nothing', async (t) => {
   const { port, service } = await serve(t);
   for (const [query, message] of [
-    ['limit=1/day&history=1', /history was removed .* policy/],
+    ['limit=1/day&history=1', /unknown query parameter "history"/],
     ['rate=1/1s&warn=80%', /warn requires a limit/],
     ['limit=1/day&warn=0.8', /whole percentage/],
     ['limit=1/day&warn=80&warn=80%', /must be different/],

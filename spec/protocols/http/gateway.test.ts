@@ -80,7 +80,7 @@ test('hold reserves the cost once, until the caller commits or voids it', async 
 
 test('a limit of 0 rejects every request, without Retry-After', async (t) => {
   const { check } = await start(t);
-  t.like(await check('limit=0/1m&unavailable=allow'), { status: 429, headers: { 'retry-after': undefined } });
+  t.like(await check('limit=0/1m'), { status: 429, headers: { 'retry-after': undefined } });
 });
 
 // openai 7.79.0 and @anthropic-ai/sdk 1.25.0 obey this header.
@@ -181,9 +181,9 @@ test('the last address counts, and an IPv6 network shares one counter', async (t
     t.is(await nameOf('address=X-Forwarded-For', { 'X-Forwarded-For': sent }), `api/${identity}`);
 });
 
-test('an invalid request is rejected and changes nothing, even with unavailable=allow', async (t) => {
+test('an invalid request is rejected and changes nothing', async (t) => {
   const { check, service } = await start(t);
-  const valid = 'limit=1/1m&unavailable=allow';
+  const valid = 'limit=1/1m';
   for (const [policy, headers, message] of [
     ['key=X-Api-Key', {}, /requires limit or rate/],
     ['100/1m', {}, /like "Quorate-Limit: limit=100\/1m"/],
@@ -225,7 +225,7 @@ test('an invalid request is rejected and changes nothing, even with unavailable=
 
 test("the gateway's token is in Quorate-Token, and needs the add permission", async (t) => {
   const { check, service } = await start(t, { authenticator: new Authenticator(tokensOf(ALL)) });
-  const policy = 'limit=9/1m&key=Authorization&unavailable=allow';
+  const policy = 'limit=9/1m&key=Authorization';
   for (const headers of [
     { Authorization: 'Bearer ops' },
     { 'Quorate-Token': 'wrong' },
@@ -244,11 +244,10 @@ for (const [failure, outcome] of [
   [{ type: 'unavailable', reason: 'no majority', isIsolated: true }, 'not-counted'],
   [{ type: 'unknown' }, 'unknown'],
 ] as const) {
-  test(`an ${failure.type} result gets 503, or 200 with unavailable=allow`, async (t) => {
+  test(`an ${failure.type} result gets 503`, async (t) => {
     const { check } = await start(t, { intercept: responding(() => failure) });
     const headers = { 'counter-outcome': outcome, 'counter-node': undefined, ratelimit: undefined };
     t.like(await check('limit=1/1m'), { status: 503, headers: { ...headers, 'retry-after': '1' } });
-    t.like(await check('limit=1/1m&unavailable=allow'), { status: 200, headers });
   });
 }
 
@@ -361,7 +360,7 @@ test('the limit is still enforced when there is no room for request IDs', async 
   }
 });
 
-test('a request that cannot be counted is rejected and logged, even with unavailable=allow', async (t) => {
+test('a request that cannot be counted is rejected and logged', async (t) => {
   const { check, service, logged } = await start(t, {
     authenticator: new Authenticator(tokensOf({ edge: { add: ['*'], newCounters: 1 } })),
     intercept: responding(({ counter }) => (counter === 'conflict' ? policyConflict(counter, 'this') : null)),
@@ -373,21 +372,13 @@ test('a request that cannot be counted is rejected and logged, even with unavail
     ['new', /1 new counters/],
   ] as const) {
     for (const more of ['', '&request=a'])
-      t.like(
-        await check(
-          `limit=9/1m&unavailable=allow&status=403${more}`,
-          { 'Quorate-Token': 'edge' },
-          `/gateway/${name}`,
-        ),
-        {
-          status: 403,
-          text: 'this request cannot be counted\n',
-          headers: { 'quorate-error': 'rate-limited' },
-        },
-      );
+      t.like(await check(`limit=9/1m&status=403${more}`, { 'Quorate-Token': 'edge' }, `/gateway/${name}`), {
+        status: 403,
+        text: 'this request cannot be counted\n',
+        headers: { 'quorate-error': 'rate-limited' },
+      });
     t.is(logged.filter((line) => line.startsWith('gateway request rejected') && reason.test(line)).length, 1);
   }
-  t.is(logged.filter((line) => line.startsWith('deprecated option')).length, 1);
 });
 
 test('a misconfigured gateway is logged, but not for every request', async (t) => {
@@ -396,7 +387,16 @@ test('a misconfigured gateway is logged, but not for every request', async (t) =
   t.regex(logged.join('\n'), /^gateway request invalid: limit must.*\ngateway request invalid: .*name.*$/);
 });
 
-test("a node's own fault gets 503, even with unavailable=allow", async (t) => {
+test('a gateway that sends unavailable=allow gets a 400, and the log names the option', async (t) => {
+  const { check, logged, service } = await start(t);
+  const { status, text } = await check('limit=1/1m&unavailable=allow');
+  t.is(status, 400);
+  t.regex(text, /^unknown query parameter "unavailable"/);
+  t.regex(logged.join('\n'), /^gateway request invalid: unknown query parameter "unavailable"/);
+  t.deepEqual(service.calls, []);
+});
+
+test("a node's own fault gets 503", async (t) => {
   for (const options of [
     ...[
       OVERLOADED,
@@ -409,7 +409,7 @@ test("a node's own fault gets 503, even with unavailable=allow", async (t) => {
     { cluster: new TestCluster(['a', 'b', 'c']), node: 'a' },
   ]) {
     const { check, logged } = await start(t, options);
-    for (const cost of [0, 1]) t.is((await check(`limit=1/1m&unavailable=allow&cost=${cost}`)).status, 503);
+    for (const cost of [0, 1]) t.is((await check(`limit=1/1m&cost=${cost}`)).status, 503);
     t.regex(`${logged.at(-1)}`, /^gateway check failed/);
   }
 });
@@ -449,19 +449,18 @@ test('a 503 says whether the node is overloaded', async (t) => {
   }
 });
 
-test('a member that is cut off responds without waiting, and honors unavailable=allow', async (t) => {
+test('a member that is cut off responds without waiting', async (t) => {
   const cluster = TestCluster.led();
   cluster.isolate('c');
   const { check } = await start(t, { cluster, node: 'c', ticksManually: true });
   t.is((await check('limit=1/1m&cost=0')).status, 503);
   t.like(await check('limit=1/1m&request=a'), { status: 503, headers: { 'counter-outcome': 'unknown' } });
-  t.is((await check('limit=1/1m&unavailable=allow')).status, 200);
 });
 
-test('a removed node responds with 503, even with unavailable=allow', async (t) => {
+test('a removed node responds with 503', async (t) => {
   const cluster = TestCluster.led();
   const { check } = await start(t, { cluster, node: 'c' });
   cluster.change('a', ['a', 'b']);
   cluster.settle();
-  t.is((await check('limit=1/1m&unavailable=allow')).status, 503);
+  t.is((await check('limit=1/1m')).status, 503);
 });

@@ -334,10 +334,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     ...['limit=0/1m', 'limit=0/1m&status=403', 'limit=1/1m&cost=0', 'limit=9/1m&cost=2&request=r1'].map(
       (policy) => ({ headers: { 'Quorate-Limit': policy } }),
     ),
-    ...['limit=1/1m', 'limit=1/1m&unavailable=allow'].map((policy) => ({
-      ...answering({ type: 'unknown' }),
-      headers: { 'Quorate-Limit': policy },
-    })),
+    { ...answering({ type: 'unknown' }), headers: { 'Quorate-Limit': 'limit=1/1m' } },
     { path: `/gateway/${'n'.repeat(MAX_URL_BYTES)}`, headers: { 'Quorate-Limit': 'limit=1/1m' } },
     { service: { intercept: () => fail() }, headers: { 'Quorate-Limit': 'limit=1/1m' } },
   ],

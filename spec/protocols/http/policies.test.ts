@@ -176,13 +176,13 @@ test("a gateway appends the end user's ID to the name as it is", async (t, sessi
 
 test('an ID can select no other policy, and causes no error that a gateway might ignore', async (t, session) => {
   for (const id of ['staff:a', '/anonymous', 'a,b', ['a', 'b'], '\xff', 'a'.repeat(MAX_NAME_BYTES)])
-    t.is((await gateway(session, 'api:', id, '&unavailable=allow')).status, 429, `${id}`);
+    t.is((await gateway(session, 'api:', id)).status, 429, `${id}`);
   t.is((await gateway(session, 'api', ':staff:a', '&limit=1/1m')).status, 429);
   t.deepEqual(session.service.calls, []);
 });
 
-test('a gateway rejects a customer without a plan, even with unavailable=allow', async (t, session) => {
-  t.like((await gateway(session, 'paid:', 'a', '&unavailable=allow&status=403')).json, {
+test('a gateway rejects a customer without a plan', async (t, session) => {
+  t.like((await gateway(session, 'paid:', 'a', '&status=403')).json, {
     status: 403,
     code: 'rate-limited',
     name: undefined,

@@ -226,7 +226,7 @@ test('both gateways reject a blocked customer in every mode but shadow', async (
     await assign(entry, { blocked: true });
     const isShadow = entry === 'shadow=a';
     for (const cost of [0, 1]) {
-      t.like(await gateway(entry, `cost=${cost}&unavailable=allow`), {
+      t.like(await gateway(entry, `cost=${cost}`), {
         status: isShadow ? 200 : 429,
         headers: { 'retry-after': undefined },
       });
@@ -249,17 +249,6 @@ test('a blocked customer does not fail open on an unknown plan', async (t) => {
     t.is((await call([descriptor('plan=a', cost)])).code, 'OVER_LIMIT');
   }
   t.is((await call([descriptor('plan=a', -1)])).code, 'UNAVAILABLE', 'another node may apply the refund');
-});
-
-test('unavailable=allow does not admit a customer whom the node knows to be blocked', async (t) => {
-  const isolation = () => ({ reason: 'no majority', isLasting: true });
-  const { service, assign } = await start(t);
-  await assign('plan=a', { blocked: true });
-  const isolated = await serve(t, { cluster: service.cluster, isolation, hasLostMajority: true });
-  isolated.service.policies = service.policies;
-  const headers = { 'Quorate-Limit': 'unavailable=allow' };
-  t.is((await ask(isolated.port, 'GET', '/gateway/edge%2Fplan=a', { headers })).status, 429);
-  t.is((await ask(isolated.port, 'GET', '/gateway/edge%2Fplan=b', { headers })).status, 200);
 });
 
 test('both gateways report credits and overage as remaining', async (t) => {

@@ -185,14 +185,7 @@ function withBoundOptions(command: Command): Command {
     const [option, parser] = [fieldOption(field, field.query.help), BOUND_PARSERS[field.name]];
     command.addOption(parser === undefined ? option : option.argParser(parser as never));
   }
-  return withoutOption(command, 'history', 'put history in a policy for the counter');
-}
-
-/** Makes an option of version 1 say what replaces it. */
-function withoutOption(command: Command, name: string, advice: string): Command {
-  return command
-    .addOption(new Option(`--${name} [value]`).hideHelp())
-    .on(`option:${name}`, () => command.error(`error: --${name} was removed; ${advice}`));
+  return command;
 }
 
 const NOTE_OPTION = ['--note <text>', "why you are making this change, for the customer's activity"] as const;
@@ -345,9 +338,6 @@ function addPlanCommands(program: Command): void {
     .option('--then <plan>', 'what follows --until: a plan, or JSON such as {"plan": "pro", "blocked": true}')
     .option(...revision)
     .option(...NOTE_OPTION);
-  withoutOption(set, 'plan', 'name the plan after the counter');
-  withoutOption(set, 'replace', 'plan set always replaces');
-  withoutOption(set, 'unset', 'set the plan again without the field, or use `quorate override end`');
   withKeyOptions(set).action(lazy(() => import('./plans.ts'), 'set'));
   withRetryOptions(command('show'))
     .description("Explain whether a customer's calls are rejected, and why, with the plan and the usage.")
@@ -548,11 +538,7 @@ function addMemberCommands(program: Command): void {
 }
 
 function addUsageCommand(program: Command): void {
-  withoutOption(
-    withNodeOptions(program.command('usage')),
-    'retain',
-    'only usage that is admitted under history gets a line',
-  )
+  withNodeOptions(program.command('usage'))
     .description("Show a counter's usage by period, or report that of many counters for invoices.")
     .argument('[name]', 'the counter; omit it for a report')
     .option('--prefix <prefix>', 'report only the counters whose names start with this')

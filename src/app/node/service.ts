@@ -49,7 +49,6 @@ import { Scans } from './scans.ts';
 import type { ServedNode } from './served-node.ts';
 import {
   copiesOf,
-  hasLostMajority,
   isRestoring,
   memberReadinessOf,
   servingCore,
@@ -341,10 +340,6 @@ export class Service<Node extends ServedNode = ClusterNode> implements NodeServi
 
   reportOverload(): OverloadScope {
     return this.node.reportOverload();
-  }
-
-  get hasLostMajority(): boolean {
-    return hasLostMajority(this.node);
   }
 
   get copies(): number {

@@ -42,18 +42,6 @@ export function memberReadinessOf(node: ServedNode): Readiness {
   return { ...readiness, reason: `${readiness.reason}; warning: ${warning}`, claimedBy };
 }
 
-export function hasLostMajority(node: ServedNode): boolean {
-  const [core, { failure }] = [servingCore(node), node];
-  if (core === null || failure !== null || core.hasMajority || node.isConnecting) return false;
-  const { membership, isCaughtUp } = core.members;
-  // A node that has never met a peer may have lost its data.
-  if (Object.keys(membership.peers).length === 0) return false;
-  const { voters, before } = membersOf(membership);
-  const isIn = (nodes: typeof voters) => nodes.some(({ name }) => name === membership.self);
-  // A joining node has never served, so the others may well have a majority.
-  return isIn(voters) && (isCaughtUp || isIn(before));
-}
-
 /** Until a majority has finished the state transfer, some writes may be only at a majority of the previous voters. */
 export function copiesOf(node: ServedNode): number {
   const members = node.core?.members;

@@ -105,11 +105,6 @@ function decode(text: string): string | null {
   return percentDecoded(text.includes('+') ? text.replaceAll('+', ' ') : text);
 }
 
-/** What replaces the parameters of version 1 that are gone. */
-const REMOVED = new Map([
-  ['history', 'history was removed from requests; put it in a policy for the counter'],
-]);
-
 /** It might be a misspelled bound, or one from a newer version, which must not be silently ignored. */
 function unknown(
   what: string,
@@ -118,9 +113,7 @@ function unknown(
   others: readonly string[] = [],
 ): HttpProblem {
   const known = [...others, ...parameters.map((one) => one.name)];
-  return invalid(
-    REMOVED.get(name) ?? `unknown ${what} ${quote(name)}; expected ${known.join(', ') || 'none'}`,
-  );
+  return invalid(`unknown ${what} ${quote(name)}; expected ${known.join(', ') || 'none'}`);
 }
 
 function parseAll(parameter: Parameter, texts: readonly string[]): unknown[] {

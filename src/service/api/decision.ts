@@ -228,7 +228,7 @@ function isRejection(decision: Decision): boolean {
 }
 
 /** Whether this node's copy of the counter, which may be stale, says that its customer is blocked. */
-export function looksBlocked(service: Api['service'], counter: string): boolean {
+function looksBlocked(service: Api['service'], counter: string): boolean {
   const local = service.peek(counter);
   const plan = local && service.policyOf(counter)?.resolve(local.assignment ?? NO_ASSIGNMENT, local.time);
   return plan?.bounds.terms?.isBlocked === true;

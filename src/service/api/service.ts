@@ -195,11 +195,6 @@ export interface NodeService {
   reportOverload(): OverloadScope;
   /** Null while this node is part of a majority, or waits for new voters to form one. */
   isolation(): Isolation | null;
-  /**
-   * Whether this node is a member with its data intact, but can't reach a majority. It can't tell whether the others can.
-   * False while it is joining, or opening its first links.
-   */
-  readonly hasLostMajority: boolean;
   /** Like the field of `stats()`, but cheap enough to read for every request. */
   readonly isLeader: boolean;
   stats(): NodeStats;

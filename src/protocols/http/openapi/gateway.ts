@@ -1,7 +1,7 @@
 import type { Parameter } from '../query.ts';
 import type { RouteDocs } from '../route.ts';
 import { LIMITS, NOTICES, SLOT } from './counters.ts';
-import { errorResponse, object, schema, success, TEXT } from './parts.ts';
+import { errorResponse, schema, success, TEXT } from './parts.ts';
 
 const listOf = (parameters: readonly Parameter[]) =>
   parameters.map(({ name, description }) => `- \`${name}\`: ${description}`).join('\n');
@@ -55,32 +55,27 @@ const check = {
     'Every method has this effect, and further path segments, the query, the body and `Idempotency-Key` are ignored. ' +
     'Without a policy, the counter expires once it is idle and its limits have reset.',
   responses: {
-    200: success(
-      'Forward the request. It was counted, its cost is 0, or `unavailable=allow` admitted it unchecked.',
-      {
-        headers: [
-          'Counter-Outcome',
-          'Counter-Slot?',
-          'Counter-Consistency?',
-          'Counter-Node?',
-          'Counter-TTL-Ms?',
-          'Counter-Held?',
-          'Counter-Exists?',
-          'Hold-Status?',
-          'Hold-TTL-Ms?',
-          'Counter-Unreachable?',
-          'Idempotent-Replayed?',
-          ...LIMITS,
-          ...NOTICES,
-        ],
-        // Not always an integer: an unchecked request gets its outcome.
-        more: { 'text/plain': { schema: TEXT, example: 'not-counted' } },
-        json: { name: 'api/anonymous', value: '5', held: '0', slot: SLOT, applied: '1' },
-        schema: {
-          anyOf: [schema('Value'), schema('Hold'), object({ outcome: { enum: ['not-counted', 'unknown'] } })],
-        },
+    200: success('Forward the request. It was counted, or its cost is 0.', {
+      headers: [
+        'Counter-Outcome',
+        'Counter-Slot?',
+        'Counter-Consistency?',
+        'Counter-Node?',
+        'Counter-TTL-Ms?',
+        'Counter-Held?',
+        'Counter-Exists?',
+        'Hold-Status?',
+        'Hold-TTL-Ms?',
+        'Counter-Unreachable?',
+        'Idempotent-Replayed?',
+        ...LIMITS,
+        ...NOTICES,
+      ],
+      json: { name: 'api/anonymous', value: '5', held: '0', slot: SLOT, applied: '1' },
+      schema: {
+        anyOf: [schema('Value'), schema('Hold')],
       },
-    ),
+    }),
     400: errorResponse(
       'bad-request',
       'Quorate-Limit is missing or invalid, the address is not an IP address, or there are several keys. Nothing was changed.',

@@ -41,11 +41,6 @@ const STATUS = choice(
   ['429', '403'],
   'Set to `403` to reject with that instead of 429, for nginx.',
 );
-const UNAVAILABLE = choice(
-  'unavailable',
-  ['deny', 'allow'],
-  'Deprecated: fail open in the gateway instead. With `allow`, a member that cannot reach a majority responds with 200 instead of 503.',
-);
 
 const COST: Parameter<bigint> = {
   name: 'cost',
@@ -79,7 +74,7 @@ const HOLD = idParameter(
 );
 
 /** The parameters of Quorate-Limit. The other bounds are left out, because they could make a counter permanent. */
-export const OPTIONS = [...LIMIT_PARAMETERS, KEY, ID, ADDRESS, COST, REQUEST, HOLD, STATUS, UNAVAILABLE];
+export const OPTIONS = [...LIMIT_PARAMETERS, KEY, ID, ADDRESS, COST, REQUEST, HOLD, STATUS];
 
 const NODE = choice(
   'node',
@@ -111,7 +106,6 @@ export interface GatewayRequest {
   /** The status of a rejection. */
   readonly status: number;
   readonly overloadStatus: Readonly<Record<OverloadScope, number>>;
-  readonly failsOpen: boolean;
 }
 
 /** Throws if the request is invalid. */
@@ -142,7 +136,6 @@ export function gatewayRequestOf({
     hold,
     status,
     overloadStatus: parseOverload(fields.valuesOf('quorate-overload').join('&')),
-    failsOpen: options.get(UNAVAILABLE) === 'allow',
   };
 }
 

@@ -7,13 +7,11 @@
  */
 
 import { ALLOWANCE_PERIOD_MS } from '../../../base/limits.ts';
-import { throttled } from '../../../base/observe/throttle.ts';
 import {
   check,
   ENVOY_NO_RETRY,
   gatewayLogs,
   type Judged,
-  looksBlocked,
   retryAdvice,
 } from '../../../service/api/decision.ts';
 import type { Read, Unavailable, Unknown } from '../../../service/api/execute.ts';
@@ -56,7 +54,7 @@ export const gatewayRoutes: readonly Route[] = [
   },
 ];
 
-const logsOf = perApp(({ log }) => ({ ...gatewayLogs(log), once: throttled(log, { intervalMs: Infinity }) }));
+const logsOf = perApp(({ log }) => gatewayLogs(log));
 
 function serve(call: Call, done: Respond): void {
   const { app, client } = call;
@@ -64,12 +62,6 @@ function serve(call: Call, done: Respond): void {
   const { counter, add, key, hold } = request;
   if (counter === null) return void done(denied(request, 'uncountable', 'the ID is not valid'));
   authorize(client, 'add', counter);
-  if (request.failsOpen)
-    logsOf(app).once('warn', 'deprecated option', {
-      option: 'unavailable=allow',
-      advice:
-        'With it, a node that is cut off admits every request. Fail open in the gateway instead: see docs/gateways.md.',
-    });
   const gateway = {
     service: app.service,
     execute: client.limit(app),
@@ -78,7 +70,7 @@ function serve(call: Call, done: Respond): void {
   };
   check(gateway, { counter, add: { ...add, isEnforced: true }, key, hold }, (decision) => {
     if (decision.type === 'judged') done(judgedResponse(app, counter, request, decision));
-    else if (decision.type === 'unchecked') done(unchecked(app, counter, request, decision.failure));
+    else if (decision.type === 'unchecked') done(unchecked(app, request, decision.failure));
     else
       done(
         denied(
@@ -166,19 +158,10 @@ function denied(
 }
 
 /** This node could not check the limit. A 503 makes the gateway try another one. */
-function unchecked(
-  app: App,
-  counter: string,
-  request: GatewayRequest,
-  failure: Unavailable | Unknown,
-): HttpResponse {
+function unchecked(app: App, request: GatewayRequest, failure: Unavailable | Unknown): HttpResponse {
   // Another node may have counted a request with the same ID.
   const outcome = (request.key ?? request.hold) === null ? outcomeOfFailure(failure) : 'unknown';
   const closes = failure.type === 'unavailable' && failure.isIsolated;
-  if (request.failsOpen && mayAffectAllNodes(app, failure))
-    return looksBlocked(app.service, counter)
-      ? { ...denied(request, 'blocked', 'no plan allows this request'), outcome, closes }
-      : { status: 200, headers: {}, text: outcome, json: { outcome }, outcome, closes };
   if (failure.type === 'unavailable' && failure.isOverloaded) return { ...shed(app, request), outcome };
   const lacksPlan = failure.type === 'unavailable' && failure.policyError === 'plan-unknown';
   const headers = { 'Retry-After': RETRY_AFTER, ...(lacksPlan && { 'Quorate-Cause': 'plan-unknown' }) };
@@ -199,11 +182,4 @@ function shed({ service }: App, { overloadStatus }: GatewayRequest): HttpRespons
     ...problem('limit-unavailable', UNCHECKED, headers, { status, title: reasonPhrase(status) }),
     status,
   };
-}
-
-function mayAffectAllNodes({ service }: App, failure: Unavailable | Unknown): boolean {
-  if (service.isolation() !== null) return service.hasLostMajority;
-  // An unknown outcome without a reason is a timeout.
-  if (failure.type === 'unknown') return failure.reason === undefined;
-  return failure.isIsolated === true || failure.isDiskFull === true;
 }
