@@ -244,6 +244,7 @@ checklist() {
   timeout 60 sh -c "until curl -so /dev/null $AWS_ENDPOINT_URL; do sleep 1; done"
   weed shell -master 10.0.0.100:9333 <<< 's3.bucket.create -name my-bucket'
   # Every command but the build, which has already run.
+  # shellcheck disable=SC2016 # The backticks are Markdown's.
   eval "$(sed -n '/^```sh$/,/^```$/p' docs/production.md | grep -v -e '^```' -e '^npm ci')"
 
   grep -q '^All files are intact' /check.log

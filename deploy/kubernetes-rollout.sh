@@ -22,7 +22,8 @@ check_scaled_down() {
   local claims claim
   claims=$("${kubectl[@]}" get persistentvolumeclaims --selector "$selector" --output name)
   for claim in $claims; do
-    [[ $claim =~ /(data-(quorate-([0-9]+)))$ ]] && ((BASH_REMATCH[3] >= replicas)) || continue
+    [[ $claim =~ /(data-(quorate-([0-9]+)))$ ]] || continue
+    ((BASH_REMATCH[3] >= replicas)) || continue
     fail "${BASH_REMATCH[2]} has a volume but no pod. If \`quorate members\` still lists it, raise replicas again." \
       "Otherwise, delete the claim ${BASH_REMATCH[1]}."
   done
