@@ -133,9 +133,8 @@ jobs:
           package-manager-cache: false
       - *download
       - name: Publish
+        # There is no token: npm trusts this workflow. A package must exist before it can have a trusted publisher.
         env:
-          # Only for the first release, because a package must exist before it can have a trusted publisher.
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
           # npm rejects provenance from a private repository.
           NPM_CONFIG_PROVENANCE: ${{ !github.event.repository.private }}
         run: |
