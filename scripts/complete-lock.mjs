@@ -9,8 +9,11 @@
 // file"). This script adds a stub for each, with the version and the platform from its name, so that npm skips it on
 // other platforms. It also removes download URLs, which may point to a mirror. npm then uses its configured registry,
 // and still verifies the integrity hashes.
+//
+// Finally, it hides the packages' install scripts from npm. None is needed, and on slim images the installed Node.js only
+// runs with native/env.sh. `ignore-scripts` in .npmrc would also keep `npm pack` from building the package.
 
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 
 const LOCK = new URL('../package-lock.json', import.meta.url);
 
@@ -41,6 +44,9 @@ const lock = JSON.parse(readFileSync(LOCK, 'utf8'));
 const added = [];
 for (const [path, parent] of Object.entries(lock.packages)) {
   if (!parent.link) delete parent.resolved;
+  delete parent.hasInstallScript;
+  // Otherwise npm would compile it with node-gyp.
+  if (existsSync(new URL(`./${path}/binding.gyp`, LOCK))) parent.gypfile = false;
   for (const [name, version] of Object.entries(parent.optionalDependencies ?? {})) {
     const hoisted = `node_modules/${name}`;
     const known = lock.packages[`${path}/${hoisted}`] ?? lock.packages[hoisted];

@@ -52,7 +52,7 @@ for (const directory of ['dist', 'clients/js/dist'])
   await rm(join(root, directory), { recursive: true, force: true });
 await mkdir(target, { recursive: true });
 npm(root, 'run', 'build');
-// Run it explicitly, because .npmrc disables lifecycle scripts.
+// Run it explicitly, because `pack` leaves out the package's scripts.
 npm(client, 'run', 'prepack');
 for (const directory of [root, client]) pack(directory, target);
 const bundled = componentsIn(await readFile(join(root, 'dist', SBOM_FILE), 'utf8'));

@@ -16,6 +16,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { USER_ENV } from './environment.ts';
 
 /** The latest major versions that support Node.js 20. */
 const TEST_TOOLS = ['vitest@4', 'jest@30', 'esbuild@0.28', 'typescript@5'];
@@ -42,17 +43,7 @@ const [server, client] = ['quorate-[0-9]*.tgz', 'quorate-client-*.tgz'].map(
   (name) => globSync(join(root, 'dist/release', name))[0] ?? assert.fail('run `npm run release` first'),
 );
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-consumers-')));
-/** Without what `npm run` has added, such as this repository's tools and its .npmrc, which hides warnings. */
-const env = {
-  ...Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !/^(npm_|NODE$|LD_LIBRARY)/.test(name)),
-  ),
-  PATH: process.env.PATH?.split(':')
-    .filter((path) => !path.includes('node_modules'))
-    .join(':'),
-  SERVER: server,
-  CLIENT: client,
-};
+const env = { ...USER_ENV, SERVER: server, CLIENT: client };
 const INSTALL = 'npm install --ignore-scripts --no-audit --no-fund --prefer-offline';
 
 /** Creates a project with `bins` first on its PATH. Returns a function that runs a command in it, and checks its output. */
