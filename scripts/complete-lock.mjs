@@ -45,7 +45,8 @@ const added = [];
 for (const [path, parent] of Object.entries(lock.packages)) {
   if (!parent.link) delete parent.resolved;
   delete parent.hasInstallScript;
-  // Otherwise npm would compile it with node-gyp.
+  // Otherwise npm would compile it with node-gyp. `npm install` drops this mark, so package.json denies these under
+  // `allowScripts` too, which npm reads from 11.16 on.
   if (existsSync(new URL(`./${path}/binding.gyp`, LOCK))) parent.gypfile = false;
   for (const [name, version] of Object.entries(parent.optionalDependencies ?? {})) {
     const hoisted = `node_modules/${name}`;

@@ -18,7 +18,7 @@ function repositoryOf(source: string): object | undefined {
 
 /** Packs the built package in `source`, except the `exclude` entries of its `files`. Returns the tarball's path in `target`. */
 export function pack(source: string, target: string, exclude: readonly string[] = []): string {
-  const { scripts, devDependencies, overrides, ...manifest } = JSON.parse(
+  const { scripts, devDependencies, overrides, allowScripts, ...manifest } = JSON.parse(
     readFileSync(join(source, 'package.json'), 'utf8'),
   );
   // npm takes the version from package.json, and editing that would make the checkout dirty.

@@ -47,13 +47,7 @@ import { compareDigests, comparePolicies } from './joining-policies.ts';
 import { handOver, leaderLog, moveLeader } from './leadership.ts';
 import { Scans } from './scans.ts';
 import type { ServedNode } from './served-node.ts';
-import {
-  copiesOf,
-  isRestoring,
-  memberReadinessOf,
-  servingCore,
-  unavailableReason,
-} from './standing.ts';
+import { copiesOf, isRestoring, memberReadinessOf, servingCore, unavailableReason } from './standing.ts';
 import { StatsReader } from './stats.ts';
 import { submit } from './submit.ts';
 import { Watches } from './watches.ts';
