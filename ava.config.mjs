@@ -18,7 +18,7 @@ const EXTENDED = [
   'spec/bench/*.test.ts',
   'spec/billing/*.test.ts',
   'spec/challenge/artifact.test.ts',
-  'spec/client/{adapters,checker,cluster,jobs,middleware,package,plans,python-and-go,runtimes}.test.ts',
+  'spec/client/{adapters,checker,cluster,go,jobs,middleware,package,plans,python-and-go,runtimes}.test.ts',
   'spec/client/{billing,scenarios}/*.test.ts',
   'spec/cluster/!(many).test.ts',
   'spec/compatibility/*.test.ts',

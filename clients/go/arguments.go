@@ -2,13 +2,10 @@ package quorate
 
 import (
 	"errors"
-	"fmt"
-	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
-	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // Bounds are the conditions of an add or a hold. A counter under a policy gets those of its plan, and needs none.
@@ -33,7 +30,10 @@ type Bounds struct {
 func Int64(n int64) *int64 { return &n }
 
 func (b Bounds) query() url.Values {
-	query := url.Values{"limit": b.Limits}
+	query := url.Values{}
+	if len(b.Limits) > 0 {
+		query["limit"] = b.Limits
+	}
 	if b.Min != nil {
 		query.Set("min", digits(*b.Min))
 	}
@@ -75,40 +75,24 @@ func orZero[T any](options *T) (zero T) {
 	return *options
 }
 
+var errBadSegment = errors.New(`a name or an ID must be UTF-8, and cannot be empty, "." or ".."`)
+
+// isSegment is false for what a proxy would normalize away, which would send the request to another route. JSON would
+// replace bytes that aren't UTF-8, and so name another counter.
+func isSegment(text string) bool {
+	return text != "" && text != "." && text != ".." && utf8.ValidString(text)
+}
+
 func newRequest(method string, query url.Values, segments ...string) request {
-	r := request{method: method, header: http.Header{}}
+	r := request{method: method}
 	for _, segment := range segments {
-		// A proxy would normalize these away, and send the request to another route.
-		if segment == "" || segment == "." || segment == ".." {
-			r.invalid = errors.New(`a name or an ID cannot be empty, "." or ".."`)
+		if !isSegment(segment) {
+			r.invalid = errBadSegment
 		}
 		r.path += "/" + url.PathEscape(segment)
 	}
 	if encoded := query.Encode(); encoded != "" {
 		r.path += "?" + encoded
 	}
-	return r
-}
-
-var (
-	printableASCII = regexp.MustCompile(`^[ -~]+$`)
-	unsendableKey  = regexp.MustCompile(`[\x00-\x1f\x7f]|^ | $`)
-)
-
-// withKey adds the caller's idempotency key, or a random one if that is empty. It is encoded as the other clients do,
-// so that services in different languages can share it.
-func (r request) withKey(key string) request {
-	r.key, r.mayRepeat = key, key != ""
-	if key == "" {
-		r.key = newID()
-	}
-	field := r.key
-	if printableASCII.MatchString(field) {
-		// Without the quotes, HTTP would strip the spaces around the key, and the node would strip its own quotes.
-		field = `"` + strings.NewReplacer(`"`, `\"`, `\`, `\\`).Replace(field) + `"`
-	} else if unsendableKey.MatchString(field) {
-		r.invalid = fmt.Errorf("a key can't contain control characters, or be padded non-ASCII text; got %q", key)
-	}
-	r.header.Set("Idempotency-Key", field)
 	return r
 }

@@ -35,7 +35,7 @@ const (
 	localNodes            = "http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779"
 	defaultTimeout        = 10 * time.Second
 	defaultAttemptTimeout = 2 * time.Second
-	// concurrency is the most requests in flight, both for new work and for the holds of work that has been admitted.
+	// concurrency is the most calls in flight, both for new work and for the holds of work that has been admitted.
 	concurrency = 256
 	// idleTimeout is below the 65 seconds after which a node closes an idle connection.
 	idleTimeout = 30 * time.Second
@@ -110,13 +110,19 @@ type Client struct {
 	config Config
 	// Unlike an http.Client, a transport follows no redirects, which would turn a write into a read.
 	transport *http.Transport
+	nodes     []*node
 	// current is the index of the node at which calls start.
 	current atomic.Int64
-	// lane and urgentLane have one element per request in flight.
+	// leader is where writes start instead, if it is set: the leader, or the next node to try in the search for it.
+	leader atomic.Pointer[node]
+	// lane and urgentLane have one element per call in flight.
 	lane, urgentLane chan struct{}
 	calls            atomic.Int64
 	// isDown says whether the latest call that had its turn met an outage. Calls that never get one can't tell.
 	isDown atomic.Bool
+	// keyRetention is how long the cluster is asked to remember a generated key, as a time.Duration.
+	keyRetention atomic.Int64
+	doubts       doubts
 
 	// background is the context of the requests that outlive a call. Close cancels it.
 	background context.Context
@@ -126,6 +132,7 @@ type Client struct {
 	changed  *sync.Cond // signaled when jobs or settling drops
 	jobs     int        // running or settling
 	settling int
+	running  map[*Job]struct{}
 	isClosed bool
 }
 
@@ -164,12 +171,18 @@ func New(config Config) (*Client, error) {
 			TLSClientConfig:     config.TLS.Clone(),
 			TLSHandshakeTimeout: config.Timeout,
 			TLSNextProto:        map[string]func(string, *tls.Conn) http.RoundTripper{}, // only HTTP/1.1
+			DisableCompression:  true,
 			MaxIdleConnsPerHost: concurrency,
 			IdleConnTimeout:     idleTimeout,
 		},
 		lane:       make(chan struct{}, concurrency),
 		urgentLane: make(chan struct{}, concurrency),
+		running:    map[*Job]struct{}{},
 	}
+	for index, url := range nodes {
+		c.nodes = append(c.nodes, newNode(c, index, url))
+	}
+	c.keyRetention.Store(int64(retentionFor(config.Timeout)))
 	c.current.Store(int64(randomFraction() * float64(len(nodes))))
 	c.background, c.abandon = context.WithCancel(context.Background())
 	c.changed = sync.NewCond(&c.mu)
@@ -190,47 +203,4 @@ func checkNodes(nodes []string) ([]string, error) {
 		}
 	}
 	return checked, nil
-}
-
-// Close stops new jobs, waits for the running ones and for their commits, and closes the idle connections.
-//
-// It waits until ctx ends, but at least for [Config.Timeout], because the signal that starts a shutdown has often
-// canceled ctx already. If that isn't enough, Close passes the commits that are still being retried to
-// [Config.OnCommitFailed], and returns the context's error. The commits of jobs that end even later go there too.
-func (c *Client) Close(ctx context.Context) error {
-	defer c.transport.CloseIdleConnections()
-	closing, done := context.WithCancel(context.Background())
-	defer done()
-	go func() {
-		if !sleep(closing, c.config.Timeout) {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			c.update(c.abandon)
-		case <-closing.Done():
-		}
-	}()
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.isClosed = true
-	for c.jobs > 0 && c.background.Err() == nil {
-		c.changed.Wait()
-	}
-	for c.settling > 0 {
-		c.changed.Wait()
-	}
-	if c.background.Err() != nil {
-		return ctx.Err()
-	}
-	return nil
-}
-
-// update makes a change that Close may be waiting for.
-func (c *Client) update(change func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	change()
-	c.changed.Broadcast()
 }

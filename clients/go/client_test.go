@@ -1,6 +1,6 @@
 package quorate
 
-// These test what is specific to this client. spec/client/python-and-go.test.ts runs them against three nodes with
+// These test what is specific to this client. spec/client/go.test.ts runs them against three nodes with
 // examples/policies.yaml. The rules that all clients share are tested in spec/client/scenarios.
 
 import (
@@ -299,7 +299,7 @@ func TestAFailingCommitIsReportedWhileItCanBeRepeatedAndIsStillRetried(t *testin
 			respond(w, http.StatusUnauthorized, "token-needed")
 	})
 	is(t, c.WithHold(background, name, 10, nil, func(_ context.Context, job *Job) error {
-		job.expiresAt = job.expiresAt.Add(-16 * time.Minute)
+		job.holds[0].expiresAt = job.holds[0].expiresAt.Add(-16 * time.Minute)
 		return nil
 	}), nil)
 	equal(t, "1 45m0s 10+0", len(failed), time.Until(failed[0].RepeatBy).Round(5*time.Minute), state(direct, name))

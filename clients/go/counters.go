@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/big"
 	"net/http"
+	"net/url"
 	"strconv"
 	"time"
 )
@@ -54,7 +55,8 @@ func (l *Limit) UnmarshalJSON(data []byte) error {
 type AddOptions struct {
 	Bounds Bounds
 	// Key has up to 255 bytes that identify the event, such as an order's ID. For 24 hours, every call with this key
-	// gets the first result, even if that was a rejection. By default, only one call's retries share a key.
+	// gets the first result, even if that was a rejection. By default, the client generates a key that
+	// the cluster remembers for only a few minutes.
 	Key string
 }
 
@@ -75,24 +77,88 @@ type Added struct {
 // Add adds to a counter, if the amount fits the bounds and the counter's plan. Otherwise it returns [ErrOverLimit].
 func (c *Client) Add(ctx context.Context, name string, amount int64, options *AddOptions) (Added, error) {
 	o := orZero(options)
-	r := newRequest(http.MethodPost, o.Bounds.query(), "counter", name).withKey(o.Key)
+	return write[Added](ctx, c, addRequest(name, amount, o.Bounds), o.Key)
+}
+
+func addRequest(name string, amount int64, bounds Bounds) request {
+	r := newRequest(http.MethodPost, bounds.query(), "counter", name).batchable()
 	r.body = digits(amount)
-	return fetch[Added](ctx, c, r)
+	return r
+}
+
+// SetOptions are the options of [Client.Set].
+type SetOptions struct {
+	// TTL deletes the counter after this long. Without it, the counter loses any TTL that it has.
+	TTL time.Duration
+	// Key is an idempotency key, as in [AddOptions]. It keeps a repeated call from undoing a later write.
+	Key string
+	// Note appears in the customer's activity.
+	Note string
+}
+
+// Changed is the result of [Client.Set] or [Client.Delete].
+type Changed struct {
+	// Value is the new value after Set, and the previous one after Delete.
+	Value Amount
+	// Replayed says that an earlier attempt had made the change, so the counter may have changed since.
+	Replayed bool
+}
+
+// Set replaces a counter's value and its TTL, and resets its limits. Its holds stay.
+func (c *Client) Set(ctx context.Context, name string, value int64, options *SetOptions) (Changed, error) {
+	o, query := orZero(options), url.Values{}
+	setDuration(query, "ttl", o.TTL)
+	setText(query, "note", o.Note)
+	r := newRequest(http.MethodPut, query, "counter", name).batchable()
+	r.body = digits(value)
+	return write[Changed](ctx, c, r, o.Key)
+}
+
+// DeleteOptions are the options of [Client.Delete].
+type DeleteOptions struct {
+	// Erase also removes the usage to bill, the credits, the subscription and the overrides, for good.
+	Erase bool
+	// Key and Note are as in [SetOptions].
+	Key, Note string
+}
+
+// Delete resets a counter and its limits, and ends its holds. Under a policy with history, it only renews the limits.
+func (c *Client) Delete(ctx context.Context, name string, options *DeleteOptions) (Changed, error) {
+	o, query := orZero(options), url.Values{}
+	if o.Erase {
+		query.Set("erase", "")
+	}
+	setText(query, "note", o.Note)
+	return write[Changed](ctx, c, newRequest(http.MethodDelete, query, "counter", name).batchable(), o.Key)
 }
 
 // Value returns one node's copy of a counter, or 0. It is fast and needs no majority, but may be stale.
 func (c *Client) Value(ctx context.Context, name string) (Amount, error) {
-	return c.value(ctx, name, "value")
+	stock, err := fetch[Stock](ctx, c, readRequest(name, "value"))
+	return stock.Value, err
 }
 
 // ConsistentValue returns a counter's value, or 0. It includes every write that succeeded before the call.
 func (c *Client) ConsistentValue(ctx context.Context, name string) (Amount, error) {
-	return c.value(ctx, name, "consistent_value")
+	stock, err := c.Available(ctx, name)
+	return stock.Value, err
 }
 
-func (c *Client) value(ctx context.Context, name, route string) (Amount, error) {
-	result, err := fetch[struct{ Value Amount }](ctx, c, newRequest(http.MethodGet, nil, "counter", name, route))
-	return result.Value, err
+// Stock is a counter's value, and what its holds leave of it.
+type Stock struct {
+	// Value doesn't include Held, which is the sum of the live holds. Those that take stock are negative.
+	Value, Held Amount
+	// Available is Value minus what negative holds reserve, which is the most that a Min of 0 would let you take.
+	Available Amount
+}
+
+// Available returns a counter's stock. It includes every write that succeeded before the call.
+func (c *Client) Available(ctx context.Context, name string) (Stock, error) {
+	return fetch[Stock](ctx, c, readRequest(name, "consistent_value"))
+}
+
+func readRequest(name, route string) request {
+	return newRequest(http.MethodGet, nil, "counter", name, route).batchable()
 }
 
 // A Quota is what a counter has left.
@@ -108,13 +174,5 @@ type Quota struct {
 
 // Quota returns what an add with the same bounds could count now, without spending anything.
 func (c *Client) Quota(ctx context.Context, name string, bounds *Bounds) (Quota, error) {
-	return fetch[Quota](ctx, c, newRequest(http.MethodGet, orZero(bounds).query(), "counter", name, "quota"))
-}
-
-func fetch[T any](ctx context.Context, c *Client, r request) (T, error) {
-	var result, zero T
-	if _, err := c.send(ctx, r, &result); err != nil {
-		return zero, err
-	}
-	return result, nil
+	return fetch[Quota](ctx, c, newRequest(http.MethodGet, orZero(bounds).query(), "counter", name, "quota").batchable())
 }

@@ -34,6 +34,8 @@ type GrantChange struct {
 	Left Amount
 	// Warning is set if the customer's allowance is unlimited, so that the credits won't be spent.
 	Warning string
+	// Replayed says that an earlier attempt had made the change. That can be an attempt of this same call.
+	Replayed bool
 }
 
 // A Grant shows where its credits went: Amount is the sum of Used, Expired, Revoked and Left.
@@ -52,7 +54,8 @@ type Credits struct {
 }
 
 // GrantCredits grants credits once per ID, such as a payment's. It is safe to repeat. If the ID belongs to a grant of
-// another amount, it returns [ErrMismatch].
+// another amount, it returns [ErrMismatch]. If it is rejected while an earlier attempt of this client may still arrive,
+// it returns [ErrUnknown].
 func (c *Client) GrantCredits(
 	ctx context.Context, name, id string, amount int64, options *GrantOptions,
 ) (GrantChange, error) {
@@ -61,6 +64,7 @@ func (c *Client) GrantCredits(
 	setText(query, "note", o.Note)
 	r := newRequest(http.MethodPut, query, "counter", name, "credits", id)
 	r.body, r.key, r.mayRepeat, r.forgetsRejection = digits(amount), id, true, true
+	r.inheritsDoubt, r.resource = true, resourceOf("grant", name, id)
 	return fetch[GrantChange](ctx, c, r)
 }
 
@@ -78,20 +82,16 @@ func (c *Client) RevokeCredits(ctx context.Context, name, id string, options *Re
 
 // Credits returns the credits that a customer has left, and all grants.
 func (c *Client) Credits(ctx context.Context, name string) (Credits, error) {
-	type page struct {
-		Credits
-		Next *string
-	}
 	var all Credits
-	for query := (url.Values{}); ; {
-		one, err := fetch[page](ctx, c, newRequest(http.MethodGet, query, "counter", name, "credits"))
-		if err != nil {
-			return Credits{}, err
-		}
-		all.Left, all.Grants = one.Left, append(all.Grants, one.Grants...)
-		if one.Next == nil {
-			return all, nil
-		}
-		query.Set("after", *one.Next)
+	err := readPages(ctx, c, url.Values{}, []string{"counter", name, "credits"}, func(page struct {
+		cursor
+		Credits
+	}) error {
+		all.Left, all.Grants = page.Left, append(all.Grants, page.Grants...)
+		return nil
+	})
+	if err != nil {
+		return Credits{}, err
 	}
+	return all, nil
 }

@@ -14,13 +14,17 @@ var (
 	// ErrOverLimit means that the amount doesn't fit, or that the customer is blocked or has no plan. Such an error also
 	// matches ErrNotCounted. The rejection of an add is final for its key, so try again with a new one.
 	ErrOverLimit = fmt.Errorf("over the limit, and %w", ErrNotCounted)
+	// ErrContention means that all-or-nothing requests were in the way, so the amount may well fit. Such an error also
+	// matches ErrNotCounted, but not ErrOverLimit. If you chose the key or the ID, try again with a new one. Otherwise the
+	// client has done that until its timeout.
+	ErrContention = fmt.Errorf("other requests were in the way, so %w", ErrNotCounted)
 	// ErrMismatch means that the key or ID belongs to another operation or amount. The call changed nothing, but that
 	// other one may have been counted.
 	ErrMismatch = errors.New("the key or ID belongs to another request")
 	// ErrHoldEnded means that the hold is no longer live, and [Error.HoldStatus] says why. A new hold needs a new ID.
 	ErrHoldEnded = errors.New("the hold has ended")
 	// ErrUnknown means that the write is applied once or not at all, possibly later. Repeat it with [Error.Key].
-	// If the repeat of a hold or a grant is rejected, the first call may still be applied, so void or revoke that ID.
+	// Repeat a hold or a grant on the same client, which knows whether the first call may still be applied.
 	ErrUnknown = errors.New("the outcome is unknown")
 )
 
@@ -33,7 +37,7 @@ var ErrOutage = errors.New("the cluster is unavailable")
 type Error struct {
 	// Code is a stable identifier to match on instead of the message. It is the node's error code from
 	// docs/reference.md, or one of the client's own: "invalid-argument", "no-response", "bad-response",
-	// "too-many-calls" or "client-closed".
+	// "too-many-calls", "client-closed" or "report-incomplete".
 	Code string
 	// Detail is the message for people.
 	Detail string
@@ -41,6 +45,11 @@ type Error struct {
 	Status int
 	// Key is the idempotency key, hold ID or grant ID with which repeating a write can't count twice.
 	Key string
+	// RepeatBy is the deadline for repeating the write, if the client generated Key. A later repeat isn't sent, and returns
+	// [ErrUnknown] with the code "key-too-old".
+	RepeatBy time.Time
+	// Name is the counter that rejected the write, which tells those of an all-or-nothing request apart.
+	Name string
 	// HoldStatus is "held", "expired", "committed", "voided" or "rejected", if the error is about a hold that exists.
 	HoldStatus string
 	// RetryAfter is the time until a rejected amount may fit. It is 0 if waiting won't help, or if the rejection is
@@ -56,6 +65,8 @@ type Error struct {
 	cause    error
 	// rejection is what the outcome would be, if not for an attempt that may still be on its way.
 	rejection *Error
+	// maxRetention is set if the node keeps no key for as long as the request asked.
+	maxRetention time.Duration
 }
 
 func (e *Error) Error() string { return e.Code + ": " + e.Detail }

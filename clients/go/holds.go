@@ -30,20 +30,26 @@ type Hold struct {
 	ExpiresAt time.Time
 	// Value is the counter's. It doesn't include Held, which is the sum of the counter's live holds.
 	Value, Held Amount
+	// Replayed says that an earlier attempt had made the change. That can be an attempt of this same call.
+	Replayed bool
 }
 
 // Hold reserves an amount until any process commits or voids it, or until it expires. If the amount doesn't fit, it
 // returns [ErrOverLimit]. To bill work that runs in this process, use [Client.WithHold] instead.
+//
+// If the hold is rejected while an earlier attempt of this client may still arrive, the client first voids the ID, and
+// returns [ErrUnknown] if it can't.
 func (c *Client) Hold(ctx context.Context, name string, amount int64, options *HoldOptions) (Hold, error) {
 	o := orZero(options)
-	id := o.ID
-	if id == "" {
-		id = newID()
-	}
-	r := placement(name, id, amount, o.Bounds, o.TTL)
-	r.mayRepeat = o.ID != ""
 	var hold Hold
-	if _, err := c.place(ctx, name, r, &hold); err != nil {
+	err := c.withID(ctx, o.ID, func(id string, deadline time.Time) error {
+		r := placement(name, id, amount, o.Bounds, o.TTL)
+		r.mayRepeat, r.deadline = o.ID != "", deadline
+		r.inheritsDoubt, r.resource = true, resourceOf("hold", name, id)
+		_, err := c.place(ctx, name, r, &hold)
+		return err
+	})
+	if err != nil {
 		return Hold{}, err
 	}
 	return hold, nil
@@ -73,13 +79,24 @@ func (c *Client) Extend(ctx context.Context, name, id string, ttl time.Duration)
 
 // place sends the request for a new hold. Its rejection isn't stored, so only a void keeps a delayed attempt from placing
 // the hold after all.
-func (c *Client) place(ctx context.Context, name string, r request, result any) (http.Header, error) {
+func (c *Client) place(ctx context.Context, name string, r request, result any) (headers, error) {
+	// If this call placed the hold, an earlier call's delayed void would take it away.
+	if r.inheritsDoubt && c.doubts.has(resourceOf("void", name, r.key)) {
+		const detail = "the hold was rejected in an earlier call, so use a new ID"
+		ended := &Error{Code: "hold-ended", Detail: detail, Key: r.key, outcome: ErrHoldEnded}
+		hold, err := c.withdraw(ctx, name, r)
+		if err != nil {
+			return nil, err
+		}
+		ended.HoldStatus = hold.Status
+		return nil, ended
+	}
 	header, err := c.send(ctx, r, result)
 	var unknown *Error
 	if !errors.As(err, &unknown) || unknown.rejection == nil {
 		return header, err
 	}
-	switch _, err := c.Void(ctx, name, r.key); {
+	switch _, err := c.withdraw(ctx, name, r); {
 	case err == nil:
 		return nil, unknown.rejection
 	case errors.Is(err, ErrHoldEnded):
@@ -89,17 +106,28 @@ func (c *Client) place(ctx context.Context, name string, r request, result any) 
 	}
 }
 
+// withdraw voids the hold that an attempt of placing may still place.
+func (c *Client) withdraw(ctx context.Context, name string, placing request) (Hold, error) {
+	r := holdRequest(http.MethodDelete, nil, name, placing.key)
+	r.retention = placing.retention
+	hold, err := fetch[Hold](ctx, c, r)
+	if placing.inheritsDoubt {
+		c.doubts.set(resourceOf("void", name, placing.key), errors.Is(err, ErrUnknown))
+	}
+	return hold, err
+}
+
 func placement(name, id string, amount int64, bounds Bounds, ttl time.Duration) request {
 	query := bounds.query()
 	setDuration(query, "ttl", ttl)
-	r := newRequest(http.MethodPut, query, "counter", name, "holds", id)
+	r := newRequest(http.MethodPut, query, "counter", name, "holds", id).batchable()
 	r.body, r.key, r.forgetsRejection = digits(amount), id, true
 	return r
 }
 
 // holdRequest returns a request for a hold that may already exist.
 func holdRequest(method string, query url.Values, name, id string, action ...string) request {
-	r := newRequest(method, query, append([]string{"counter", name, "holds", id}, action...)...)
+	r := newRequest(method, query, append([]string{"counter", name, "holds", id}, action...)...).batchable()
 	r.key, r.mayRepeat, r.isUrgent = id, true, true
 	return r
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"net/http"
 	"sync"
 	"time"
@@ -13,27 +14,9 @@ const (
 	// maxJobs is the most jobs that can be running or settling. A commit is never dropped for lack of room, so new jobs
 	// fail instead.
 	maxJobs = 10_000
-	// With more jobs than maxJobsForVoids, a void isn't retried, so that it can't take a commit's room. Its hold expires.
-	maxJobsForVoids = 1_000
-	// settleTime is how long a commit is retried.
-	settleTime = time.Hour
 	// retention is how long the cluster remembers a job's hold after its expiry.
 	retention = time.Hour
-	// In an outage, the pauses between retries grow with the number of jobs, to keep their rate near retriesPerSecond.
-	retriesPerSecond = 500
-	// repeatTime is how long before the end of its hold's retention a failing commit is reported, so that it can still be
-	// repeated.
-	repeatTime = 45 * time.Minute
 )
-
-// A FailedCommit is one that the client has given up, or that is still failing 15 minutes after its hold has expired.
-// It may have been counted, or may still be, but [Client.Commit] with Force never counts it twice.
-type FailedCommit struct {
-	Name, ID string
-	Amount   int64
-	// RepeatBy is the deadline for repeating the commit. After it, the cluster may have forgotten the hold.
-	RepeatBy time.Time
-}
 
 // JobOptions are the options of [Client.WithHold].
 type JobOptions struct {
@@ -42,47 +25,88 @@ type JobOptions struct {
 	TTL time.Duration
 }
 
-// A Job is work that runs under a hold. Its methods are safe for concurrent use.
+// A Job is work that runs under holds. Its methods are safe for concurrent use.
 type Job struct {
-	client   *Client
-	name, id string
-	amount   int64
-	header   http.Header
-	// stopExtending is nil until the hold is placed.
-	stopExtending context.CancelFunc
+	client *Client
+	id     string
+	ttl    time.Duration
+	header http.Header
+	// reportTo names the counters that Report applies to.
+	reportTo []string
+	// interrupt cancels the context of the work, and stopExtending that of the extensions.
+	interrupt, stopExtending context.CancelFunc
+	// settled is closed once the job has ended, and each hold's commit or void is done or given up.
+	settled chan struct{}
 
-	mu sync.Mutex
-	// expiresAt counts from when the request was sent, so the hold lasts at least until then.
-	expiresAt time.Time
-	used      int64
-	hasReport bool
-	hasEnded  bool
+	mu       sync.Mutex
+	holds    []jobHold
+	hasEnded bool
+	// isCutShort says that Close has ended the job, and no report has come too late since.
+	isCutShort bool
 }
 
-// ID returns the ID of the job's hold.
+type jobHold struct {
+	name         string
+	amount, used int64
+	hasReport    bool
+	// expiresAt counts from when the request was sent, so the hold lasts at least until then.
+	expiresAt time.Time
+}
+
+// ID returns the ID of the job's holds.
 func (j *Job) ID() string { return j.id }
 
-// Header returns the RateLimit headers as of the placement of the hold.
+// Header returns the RateLimit headers as of the placement of the hold. It is empty for [Client.WithHolds].
 func (j *Job) Header() http.Header { return j.header.Clone() }
 
 // Report sets the total that the job has used so far. It doesn't block, so call it for every chunk of a stream.
 //
 // It returns an error if the job has ended, or if the amount doesn't have the sign of the hold. Such an amount still
 // shows that work was done, so without a valid report, the whole hold is then counted.
-func (j *Job) Report(amount int64) error {
+func (j *Job) Report(amount int64) error { return j.report(j.reportTo, amount) }
+
+// ReportTo is like [Job.Report], for one of the counters of [Client.WithHolds].
+func (j *Job) ReportTo(name string, amount int64) error { return j.report([]string{name}, amount) }
+
+func (j *Job) report(names []string, amount int64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.isCutShort {
+		j.isCutShort = false
+		log.Printf("quorate: a job reported %d to %q after Close had billed its previous report", amount, names)
+	}
 	if j.hasEnded {
-		return errors.New("quorate: the job has ended, so report before its function returns")
+		return errors.New("quorate: the job has ended, because its function has returned or the client is closed")
 	}
-	if amount != 0 && (amount < 0) != (j.amount < 0) {
-		if !j.hasReport {
-			j.used, j.hasReport = j.amount, true
+	for _, name := range names {
+		if hold := j.holdOn(name); hold == nil || (amount != 0 && (amount < 0) != (hold.amount < 0)) {
+			j.reportTheRest()
+			return fmt.Errorf("quorate: a report needs a hold with the sign of its amount; got %d for %q", amount, name)
 		}
-		return fmt.Errorf("quorate: the reported amount must have the sign of the hold; got %d", amount)
 	}
-	j.used, j.hasReport = amount, true
+	for _, name := range names {
+		hold := j.holdOn(name)
+		hold.used, hold.hasReport = amount, true
+	}
 	return nil
+}
+
+func (j *Job) holdOn(name string) *jobHold {
+	for i := range j.holds {
+		if j.holds[i].name == name {
+			return &j.holds[i]
+		}
+	}
+	return nil
+}
+
+// reportTheRest counts each hold that has no report in full.
+func (j *Job) reportTheRest() {
+	for i := range j.holds {
+		if hold := &j.holds[i]; !hold.hasReport {
+			hold.used, hold.hasReport = hold.amount, true
+		}
+	}
 }
 
 // WithHold reserves the most that work can cost, runs it, and counts what it did cost. It returns the error of work.
@@ -93,27 +117,91 @@ func (j *Job) Report(amount int64) error {
 //
 // The client extends the hold while work runs. WithHold then waits for the commit, even if ctx has ended, because the
 // process may be about to exit. If the cluster is unavailable, it returns after the client's timeout, and the client
-// keeps retrying in the background for an hour. Call [Client.Close] before the process exits. If the process dies, the
-// hold expires, and nothing is counted.
+// keeps retrying in the background for an hour. Call [Client.Close] before the process exits: if work is still running,
+// that counts its last report, and cancels its context. If the process dies, the hold expires, and nothing is counted.
 func (c *Client) WithHold(
 	ctx context.Context, name string, amount int64, options *JobOptions, work func(context.Context, *Job) error,
 ) error {
 	o := orZero(options)
-	if o.TTL == 0 {
-		o.TTL = defaultTTL
+	charges := []Charge{{Name: name, Amount: amount}}
+	return c.runJob(ctx, charges, []string{name}, o.TTL, work, func(job *Job, deadline time.Time) (headers, error) {
+		r := forJob(placement(name, job.id, amount, o.Bounds, job.ttl))
+		r.deadline = deadline
+		return c.place(ctx, name, r, &struct{}{})
+	})
+}
+
+// JobAllOptions are the options of [Client.WithHolds].
+type JobAllOptions struct {
+	// TTL is as in [JobOptions].
+	TTL time.Duration
+	// ReportTo names the counters that [Job.Report] applies to, by default all. It is required if their amounts differ,
+	// because they may then count different things, such as tokens and calls.
+	ReportTo []string
+}
+
+// WithHolds is like [Client.WithHold] for up to 16 counters. It runs work only if all of them admit their amounts.
+func (c *Client) WithHolds(
+	ctx context.Context, charges []Charge, options *JobAllOptions, work func(context.Context, *Job) error,
+) error {
+	o := orZero(options)
+	reportTo, err := checkReportTo(charges, o.ReportTo)
+	if err != nil {
+		return &Error{Code: "invalid-argument", Detail: err.Error(), outcome: ErrNotCounted}
 	}
-	job, err := c.startJob(ctx, name, amount, o.TTL, forJob(placement(name, newID(), amount, o.Bounds, o.TTL)))
+	return c.runJob(ctx, charges, reportTo, o.TTL, work, func(job *Job, deadline time.Time) (headers, error) {
+		r := forJob(placementOfAll(charges, job.id, job.ttl))
+		r.deadline = deadline
+		return c.send(ctx, r, &struct{}{})
+	})
+}
+
+// checkReportTo finds an ambiguous report up front, because by the time it is made, the work is done.
+func checkReportTo(charges []Charge, reportTo []string) ([]string, error) {
+	amounts, all := map[string]int64{}, []string{}
+	for _, charge := range charges {
+		if len(reportTo) == 0 && charge.Amount != charges[0].Amount {
+			return nil, errors.New("the amounts differ, so ReportTo must name the counters that Report applies to")
+		}
+		amounts[charge.Name], all = charge.Amount, append(all, charge.Name)
+	}
+	if len(reportTo) == 0 {
+		return all, nil
+	}
+	for _, name := range reportTo {
+		if amount, ok := amounts[name]; !ok || (amount < 0) != (amounts[reportTo[0]] < 0) {
+			return nil, fmt.Errorf("ReportTo must name counters of the job whose amounts have the same sign; got %q", name)
+		}
+	}
+	return append([]string(nil), reportTo...), nil
+}
+
+func (c *Client) runJob(
+	ctx context.Context, charges []Charge, reportTo []string, ttl time.Duration,
+	work func(context.Context, *Job) error, place func(job *Job, deadline time.Time) (headers, error),
+) error {
+	if ttl == 0 {
+		ttl = defaultTTL
+	}
+	ctx, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	var job *Job
+	err := c.withID(ctx, "", func(id string, deadline time.Time) error {
+		job = c.newJob(id, ttl, charges)
+		job.reportTo, job.interrupt = reportTo, interrupt
+		return job.start(func() (headers, error) { return place(job, deadline) })
+	})
 	if err != nil {
 		return err
 	}
 	hasSucceeded := false
 	defer func() {
-		settled := job.end(hasSucceeded)
-		ctx, cancel := context.WithTimeout(context.Background(), c.config.Timeout)
-		defer cancel()
+		job.end(hasSucceeded)
+		timer := time.NewTimer(c.config.Timeout)
+		defer timer.Stop()
 		select {
-		case <-settled:
-		case <-ctx.Done():
+		case <-job.settled:
+		case <-timer.C:
 		}
 	}()
 	err = work(ctx, job)
@@ -121,28 +209,38 @@ func (c *Client) WithHold(
 	return err
 }
 
-// startJob places a hold with r. After a success, the caller must end the job.
-func (c *Client) startJob(ctx context.Context, name string, amount int64, ttl time.Duration, r request) (*Job, error) {
-	if err := c.admitJob(); err != nil {
-		return nil, err
+func (c *Client) newJob(id string, ttl time.Duration, charges []Charge) *Job {
+	job := &Job{client: c, id: id, ttl: ttl, settled: make(chan struct{})}
+	for _, charge := range charges {
+		job.holds = append(job.holds, jobHold{name: charge.Name, amount: charge.Amount, expiresAt: time.Now().Add(ttl)})
 	}
-	job := &Job{client: c, name: name, id: r.key, amount: amount}
+	return job
+}
+
+// start places the job's holds. After a success, the caller must end the job.
+func (j *Job) start(place func() (headers, error)) error {
+	c := j.client
+	if err := c.admitJob(); err != nil {
+		return err
+	}
 	sentAt := time.Now()
-	header, err := c.place(ctx, name, r, &struct{}{})
-	if errors.Is(err, ErrUnknown) {
-		// The hold may be placed, and would then block the customer's balance until it expires.
-		job.end(false)
-		return nil, err
+	header, err := place()
+	if errors.Is(err, ErrUnknown) || errors.Is(err, ErrHoldEnded) {
+		// A hold may be live, and would then block the customer's balance until it expires.
+		j.end(false)
+		return err
 	}
 	if err != nil {
 		c.update(func() { c.jobs-- })
-		return nil, err
+		return err
 	}
-	job.header, job.expiresAt = rateLimitHeader(header), sentAt.Add(ttl)
 	extending, stop := context.WithCancel(c.background)
-	job.stopExtending = stop
-	go job.keepLive(extending, ttl, sentAt)
-	return job, nil
+	j.header, j.stopExtending = rateLimitHeader(header), stop
+	for i := range j.holds {
+		go j.keepLive(extending, &j.holds[i], sentAt)
+	}
+	c.update(func() { c.running[j] = struct{}{} })
+	return nil
 }
 
 func (c *Client) admitJob() error {
@@ -160,10 +258,10 @@ func (c *Client) admitJob() error {
 }
 
 // keepLive extends the hold until ctx ends. If it expires anyway, others can take its room, but the commit still counts.
-func (j *Job) keepLive(ctx context.Context, ttl time.Duration, sentAt time.Time) {
-	r := forJob(extendRequest(j.name, j.id, ttl))
-	r.attemptTimeout = ttl / 6 // An extension must get past a frozen node before the hold expires.
-	for sleep(ctx, time.Until(sentAt.Add(ttl/3))) {
+func (j *Job) keepLive(ctx context.Context, hold *jobHold, sentAt time.Time) {
+	for sleep(ctx, time.Until(sentAt.Add(j.ttl/3))) {
+		r := forJob(extendRequest(hold.name, j.id, j.ttl))
+		r.attemptTimeout = j.ttl / 6 // An extension must get past a frozen node before the hold expires.
 		sentAt = time.Now()
 		_, err := fetch[Hold](ctx, j.client, r)
 		if errors.Is(err, ErrHoldEnded) {
@@ -171,65 +269,15 @@ func (j *Job) keepLive(ctx context.Context, ttl time.Duration, sentAt time.Time)
 		}
 		if err == nil {
 			j.mu.Lock()
-			j.expiresAt = sentAt.Add(ttl)
+			hold.expiresAt = sentAt.Add(j.ttl)
 			j.mu.Unlock()
 		}
-	}
-}
-
-// end commits or voids the hold in the background. The channel is closed once that is done or given up.
-func (j *Job) end(hasSucceeded bool) <-chan struct{} {
-	j.mu.Lock()
-	j.hasEnded = true
-	if hasSucceeded && !j.hasReport {
-		j.used = j.amount
-	}
-	commit := FailedCommit{Name: j.name, ID: j.id, Amount: j.used, RepeatBy: j.expiresAt.Add(retention)}
-	j.mu.Unlock()
-	if j.stopExtending != nil {
-		j.stopExtending()
-	}
-
-	c, settled := j.client, make(chan struct{})
-	c.update(func() { c.settling++ })
-	go func() {
-		defer close(settled)
-		defer c.update(func() { c.jobs--; c.settling-- })
-		j.settle(commit)
-	}()
-	return settled
-}
-
-// settle commits the amount, or voids the hold if that is 0. It reports a failed commit once.
-func (j *Job) settle(commit FailedCommit) {
-	used, isReported := commit.Amount, false
-	c, r := j.client, forJob(commitRequest(j.name, j.id, used, true))
-	if used == 0 {
-		r = forJob(holdRequest(http.MethodDelete, nil, j.name, j.id))
-	}
-	ctx, cancel := context.WithTimeout(c.background, settleTime)
-	defer cancel()
-	for {
-		_, err := fetch[Hold](ctx, c, r)
-		c.mu.Lock()
-		jobs := c.jobs
-		c.mu.Unlock()
-		pause := scaled(time.Second, (0.5+randomFraction())*(1+float64(jobs)/retriesPerSecond))
-		isOver := !errors.Is(err, ErrUnknown) || (used == 0 && jobs > maxJobsForVoids) || !sleep(ctx, pause)
-		if err != nil && used != 0 && !isReported && (isOver || time.Until(commit.RepeatBy) <= repeatTime) {
-			isReported = true
-			c.config.OnCommitFailed(commit, err)
-		}
-		if isOver {
-			return
-		}
-		r.isSingleShot = true
 	}
 }
 
 // forJob shortens a hold's retention. Each hold is a row on every node, so a job's is kept only for as long as its
 // commit is retried.
 func forJob(r request) request {
-	r.header.Set("Idempotency-TTL", milliseconds(retention))
+	r.retention = milliseconds(retention)
 	return r
 }

@@ -1,13 +1,11 @@
 package quorate
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -42,7 +40,7 @@ func check(name string, cost int64, bounds Bounds, kind string) request {
 	options := bounds.query()
 	options.Set("cost", digits(cost))
 	options.Set(kind, r.key)
-	r.header.Set("Quorate-Limit", options.Encode())
+	r.limit = options.Encode()
 	return r
 }
 
@@ -54,10 +52,14 @@ type MiddlewareOptions struct {
 	Cost func(*http.Request) int64
 	// Bounds are the limits or the rate, for counters without a policy.
 	Bounds Bounds
-	// ChargeOnSuccess holds the cost, and charges it only if the response's status is below 400. Otherwise the cost is
+	// ChargeOnSuccess holds the cost, and charges it as soon as the handler sends a billable status. Otherwise the cost is
 	// charged up front, which takes one write instead of two, but stays if the handler fails. A handler that writes
 	// nothing has the status 200, even if its caller has hung up, so write an error status if it abandons its work.
 	ChargeOnSuccess bool
+	// Billable decides which responses ChargeOnSuccess charges. By default, those are 2xx, 304 and 101, which also stands
+	// for a hijacked connection. A panic counts as 500, and a response that an outer timeout replaces as 504. It is called
+	// once per request, possibly after the handler has returned.
+	Billable func(status int, r *http.Request) bool
 	// FailOpen admits requests during an outage, without billing them. Otherwise they get a 503. Nothing else fails
 	// open: an invalid token, a TLS failure or a name without a policy gets a 500.
 	FailOpen bool
@@ -66,7 +68,7 @@ type MiddlewareOptions struct {
 }
 
 // Middleware charges each request to a counter, adds the RateLimit headers, and responds with 429 if it doesn't fit.
-// Put it inside your authentication and CORS middleware. It panics if options.Name is nil.
+// Put it inside your authentication and CORS middleware. CORS preflights pass unchecked. It panics if options.Name is nil.
 func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.Handler {
 	if options.Name == nil {
 		panic("quorate: MiddlewareOptions.Name is required")
@@ -74,10 +76,27 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 	if options.Cost == nil {
 		options.Cost = func(*http.Request) int64 { return 1 }
 	}
+	if options.Billable == nil {
+		options.Billable = isSuccess
+	}
 	if options.OnError == nil {
 		options.OnError = func(_ *http.Request, err error) { log.Printf("quorate: could not check a request: %v", err) }
 	}
 	return func(next http.Handler) http.Handler { return &middleware{c, options, next} }
+}
+
+// isSuccess leaves out redirects, because a caller follows those, and would pay twice for one answer.
+func isSuccess(status int, _ *http.Request) bool {
+	return status/100 == 2 || status == http.StatusNotModified || status == http.StatusSwitchingProtocols
+}
+
+// isPreflight requires what browsers do, which is to send neither a body nor credentials. A customer could otherwise use
+// it to get free service.
+func isPreflight(r *http.Request) bool {
+	if r.Method != http.MethodOptions || r.ContentLength != 0 || r.Header.Values("Access-Control-Request-Method") == nil {
+		return false
+	}
+	return r.Header.Values("Authorization") == nil && r.Header.Values("Cookie") == nil && r.Header.Values("X-Api-Key") == nil
 }
 
 type middleware struct {
@@ -87,6 +106,10 @@ type middleware struct {
 }
 
 func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if isPreflight(r) {
+		m.next.ServeHTTP(w, r)
+		return
+	}
 	name, cost := m.Name(r), m.Cost(r)
 	if !m.ChargeOnSuccess || cost == 0 {
 		header, err := m.client.Enforce(r.Context(), name, cost, &m.Bounds)
@@ -98,17 +121,20 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		m.next.ServeHTTP(w, r)
 		return
 	}
-	job, err := m.client.startJob(r.Context(), name, cost, defaultTTL, check(name, cost, m.Bounds, "hold"))
+	placing := check(name, cost, m.Bounds, "hold")
+	job := m.client.newJob(placing.key, defaultTTL, []Charge{{Name: name, Amount: cost}})
+	err := job.start(func() (headers, error) { return m.client.place(r.Context(), name, placing, &struct{}{}) })
 	if err != nil {
 		m.serveUnadmitted(w, r, err)
 		return
 	}
 	copyHeader(w, job.header)
-	recorder := &statusRecorder{ResponseWriter: w}
-	// The response isn't complete until this function returns, so it doesn't wait for the commit.
-	defer func() { job.end(recorder.status != 0 && recorder.status < 400) }()
-	m.next.ServeHTTP(recorder, r)
-	recorder.record(http.StatusOK)
+	serveRecorded(m.next, w, r, func(status int) {
+		isBillable := false
+		// The job must end even if Billable panics. The response doesn't wait for the commit.
+		defer func() { job.end(isBillable) }()
+		isBillable = m.Billable(status, r)
+	})
 }
 
 var rejections = map[string]string{
@@ -152,43 +178,3 @@ func writeProblem(w http.ResponseWriter, status int, code, detail string) {
 	body := map[string]any{"title": http.StatusText(status), "status": status, "code": code, "detail": detail}
 	_ = json.NewEncoder(w).Encode(body) // It fails only if the caller has gone.
 }
-
-// A statusRecorder remembers the status of a response, and passes everything on.
-type statusRecorder struct {
-	http.ResponseWriter
-	status int
-}
-
-func (s *statusRecorder) record(status int) {
-	// An informational status is followed by the real one.
-	if s.status == 0 && (status >= 200 || status == http.StatusSwitchingProtocols) {
-		s.status = status
-	}
-}
-
-func (s *statusRecorder) WriteHeader(status int) {
-	s.record(status)
-	s.ResponseWriter.WriteHeader(status)
-}
-
-func (s *statusRecorder) Write(data []byte) (int, error) {
-	s.record(http.StatusOK)
-	return s.ResponseWriter.Write(data)
-}
-
-func (s *statusRecorder) Flush() {
-	if flusher, ok := s.ResponseWriter.(http.Flusher); ok {
-		s.record(http.StatusOK)
-		flusher.Flush()
-	}
-}
-
-func (s *statusRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	if hijacker, ok := s.ResponseWriter.(http.Hijacker); ok {
-		return hijacker.Hijack()
-	}
-	return nil, nil, http.ErrNotSupported
-}
-
-// Unwrap is for http.ResponseController.
-func (s *statusRecorder) Unwrap() http.ResponseWriter { return s.ResponseWriter }

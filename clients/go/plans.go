@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"time"
 )
 
@@ -59,12 +60,16 @@ type Plan struct {
 	Bounds json.RawMessage
 	// Warning is set after a change if the customer has credits that the plan won't spend, because its allowance is unlimited.
 	Warning string
+	// Replayed says that an earlier attempt had made the change. That can be an attempt of this same call.
+	Replayed bool
 }
 
 // PlanOptions are the options of a change of plan.
 type PlanOptions struct {
 	// Key is an idempotency key, as in [AddOptions]. It keeps a repeated call from undoing a later change.
 	Key string
+	// Note appears in the customer's activity. A [Subscription] can have it instead.
+	Note string
 }
 
 // Plan returns a customer's plan.
@@ -74,13 +79,52 @@ func (c *Client) Plan(ctx context.Context, name string) (Plan, error) {
 
 // SetPlan replaces a customer's whole subscription.
 func (c *Client) SetPlan(ctx context.Context, name string, subscription Subscription, options *PlanOptions) (Plan, error) {
-	r := newRequest(http.MethodPut, nil, "counter", name, "plan").withKey(orZero(options).Key)
-	body, _ := json.Marshal(subscription) // None of its fields can fail.
-	r.body = string(body)
-	return fetch[Plan](ctx, c, r)
+	return c.assign(ctx, subscription, options, name, "plan")
 }
 
 // ClearPlan removes a customer's subscription, so that the policy's default plan applies.
 func (c *Client) ClearPlan(ctx context.Context, name string, options *PlanOptions) (Plan, error) {
-	return fetch[Plan](ctx, c, newRequest(http.MethodDelete, nil, "counter", name, "plan").withKey(orZero(options).Key))
+	return c.assign(ctx, nil, options, name, "plan")
+}
+
+// Sizes are what an [Override] raises or caps. They are written as in [Terms].
+type Sizes struct {
+	// Limits each refer to the plan's limit with the same period.
+	Limits  []string `json:"limit,omitempty"`
+	Max     string   `json:"max,omitempty"`
+	Overage string   `json:"overage,omitempty"`
+	Rate    string   `json:"rate,omitempty"`
+	Burst   int64    `json:"burst,omitempty"`
+}
+
+// An Override raises or caps a customer's sizes, or blocks them, whatever becomes of their subscription.
+type Override struct {
+	Raise   *Sizes `json:"raise,omitempty"`
+	Cap     *Sizes `json:"cap,omitempty"`
+	Blocked bool   `json:"blocked,omitempty"`
+	// Until is when it ends: a [Time], or [PeriodEnd]. Raise requires it.
+	Until string `json:"until,omitempty"`
+}
+
+// SetOverride replaces the customer's override with this ID, which has up to 64 letters, digits, dots, hyphens and
+// underscores.
+func (c *Client) SetOverride(ctx context.Context, name, id string, override Override, options *PlanOptions) (Plan, error) {
+	return c.assign(ctx, override, options, name, "overrides", id)
+}
+
+// EndOverride ends the customer's override with this ID, if there is one.
+func (c *Client) EndOverride(ctx context.Context, name, id string, options *PlanOptions) (Plan, error) {
+	return c.assign(ctx, nil, options, name, "overrides", id)
+}
+
+// assign stores document at a path below /counter, or removes what is there if it is nil.
+func (c *Client) assign(ctx context.Context, document any, options *PlanOptions, path ...string) (Plan, error) {
+	o, query := orZero(options), url.Values{}
+	setText(query, "note", o.Note)
+	r := newRequest(http.MethodDelete, query, append([]string{"counter"}, path...)...)
+	if document != nil {
+		body, _ := json.Marshal(document) // None of its fields can fail.
+		r.method, r.body = http.MethodPut, string(body)
+	}
+	return write[Plan](ctx, c, r, o.Key)
 }

@@ -108,21 +108,6 @@ for (const [httpx, python] of [
     await run(t, join(CLIENTS, 'python'), `'${python}' tests/test_client.py`, PYTHON_ENV);
   });
 
-needs(hasGo)('the Go module can be required from a clone, and runs the program in its README', async (t) => {
-  const [project, readme] = [await projectWith(t, 'go'), readmeOf('go')];
-  const [first = '', ...more] = blocksOf(readme, 'go');
-  const program = first.replace('"log"', '"log"\n"net/http"').replace(/\}\n$/, () => `${more.join('')}}\n`);
-  await writeFile(join(project, 'main.go'), program);
-  await run(t, project, `go mod init app\n${blocksOf(readme, 'sh')[0]}`);
-  t.is(await run(t, project, 'go run .'), promisedBy(program));
-});
-
-needs(hasGo)('the Go client passes gofmt, go vet, and its own tests under the race detector', async (t) => {
-  const module = join(CLIENTS, 'go');
-  t.is(await run(t, module, 'gofmt -l . ../../examples/go ../../spec/client/scenarios && go vet .'), '');
-  t.notRegex(await run(t, module, 'go test -race -count=1 -v .'), /SKIP/);
-});
-
 const SECURED = {
   python: {
     file: 'app.py',
