@@ -19,6 +19,7 @@ const documents = [
   'SECURITY.md',
   'CHANGELOG.md',
   ...['js', 'python', 'go'].map((language) => `clients/${language}/README.md`),
+  'spec/README.md',
   'spec/client/scenarios/README.md',
   'examples/README.md',
   'src/consensus/README.md',
@@ -109,6 +110,12 @@ test('the index links to every page', (t) => {
   const index = read('docs/README.md');
   for (const page of files('docs', '.md').filter((path) => path !== 'docs/README.md'))
     t.true(index.includes(`](${page.slice('docs/'.length)})`), page);
+});
+
+test('the map of the tests links to every folder in spec', (t) => {
+  const map = read('spec/README.md');
+  for (const entry of readdirSync(join(root, 'spec'), { withFileTypes: true }))
+    if (entry.isDirectory()) t.true(map.includes(`](${entry.name})`), entry.name);
 });
 
 test('every file and function that the docs mention exists', (t) => {
