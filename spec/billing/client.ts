@@ -8,7 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { eventually } from '../../testbed/cluster/processes.ts';
 import { GrpcClient, hit } from '../../testbed/grpc-client.ts';
 import type { SeededRandom } from '../../testbed/random.ts';
-import type { Site, SiteNode } from './site.ts';
+import type { NamespacedCluster, NamespacedNode } from './namespaced-cluster.ts';
 import { type Customer, LIMITS, type Listed, type PlanName, type Write } from './verdict.ts';
 
 export const INTERFACES = ['plain', 'keyed', 'batch', 'hold', 'all', 'gateway', 'incr', 'grpc'] as const;
@@ -49,7 +49,7 @@ let ids = 0;
 export const nameOf = (index: number) => `api:/user=${index}`;
 const pathOf = (name: string) => `/counter/${encodeURIComponent(name)}`;
 
-async function send(node: SiteNode, ...[method, path, body, headers = {}]: Call): Promise<Reply> {
+async function send(node: NamespacedNode, ...[method, path, body, headers = {}]: Call): Promise<Reply> {
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request(node.url + path, { agent, method, headers }, resolve)
@@ -78,7 +78,7 @@ function seenIn(reply: Reply): Seen {
   return seen(status === 429 ? 'refused' : headers['counter-outcome'], plan);
 }
 
-async function incr({ host }: SiteNode, name: string): Promise<Seen> {
+async function incr({ host }: NamespacedNode, name: string): Promise<Seen> {
   const socket = connect(6379, host).setEncoding('utf8');
   socket.write(`*2\r\n$4\r\nINCR\r\n$${name.length}\r\n${name}\r\n`);
   try {
@@ -93,7 +93,7 @@ async function incr({ host }: SiteNode, name: string): Promise<Seen> {
 }
 
 /** One call with a descriptor for each name. */
-async function rateLimit({ host }: SiteNode, names: readonly string[]): Promise<Seen[]> {
+async function rateLimit({ host }: NamespacedNode, names: readonly string[]): Promise<Seen[]> {
   const client = new GrpcClient(`${host}:8081`);
   const descriptors = names.map((name) => ({ entries: hit(name.split('=')[1]).descriptors[0]?.entries }));
   const { code, response } = await client.shouldRateLimit({ ...hit('', 'api:'), descriptors });
@@ -105,13 +105,13 @@ async function rateLimit({ host }: SiteNode, names: readonly string[]): Promise<
 }
 
 export class Client {
-  readonly #site: Site;
-  readonly #home: SiteNode;
+  readonly #cluster: NamespacedCluster;
+  readonly #home: NamespacedNode;
   readonly #random: SeededRandom;
   readonly #commits: (() => Promise<unknown>)[] = [];
 
-  constructor(site: Site, home: SiteNode, random: SeededRandom) {
-    this.#site = site;
+  constructor(cluster: NamespacedCluster, home: NamespacedNode, random: SeededRandom) {
+    this.#cluster = cluster;
     this.#home = home;
     this.#random = random;
   }
@@ -125,10 +125,10 @@ export class Client {
     const plan = to ?? this.#random.pick(others.length > 0 ? others : plans);
     // The check of the limits goes by months in UTC, so the customers that reach theirs keep that calendar.
     const [calendar, note] = [plans.includes('pro') ? this.#random.pick(CALENDARS) : {}, `key-${ids++}`];
-    const [start, body] = [this.#site.now, JSON.stringify({ plan, ...calendar, note })];
+    const [start, body] = [this.#cluster.now, JSON.stringify({ plan, ...calendar, note })];
     await this.#succeed('PUT', `${pathOf(name)}/plan`, body, { 'idempotency-key': note });
     notes.set(note, plan !== changes.at(-1)?.plan);
-    changes.push({ plan, start, end: this.#site.now });
+    changes.push({ plan, start, end: this.#cluster.now });
   }
 
   /** Does one of the things that support does to this customer. */
@@ -147,7 +147,7 @@ export class Client {
       await this.#succeed('POST', `${path}?min=-1000000`, -amount, key);
       totals.refunded += amount;
     } else if (action === 'grant') {
-      const expires = `${new Date(this.#site.now + DAY).toISOString().slice(0, 8)}10`;
+      const expires = `${new Date(this.#cluster.now + DAY).toISOString().slice(0, 8)}10`;
       const body = JSON.stringify({ amount, note: id, ...(random.chance(0.5) && { expires }) });
       for (const _ of [1, 2]) await this.#succeed('PUT', `${path}/credits/${id}`, body);
       grants.set(id, { amount, revoked: 0 });
@@ -185,11 +185,11 @@ export class Client {
     const first = random.pick(customers);
     const second = random.pick(customers.filter((one) => one !== first));
     const amount = via === 'gateway' || via === 'incr' || via === 'grpc' ? 1 : 1 + random.below(3);
-    const [id, start] = [`id-${ids++}`, this.#site.now];
+    const [id, start] = [`id-${ids++}`, this.#cluster.now];
     const results = await this.#send(via, [first.name, second.name], amount, id);
     for (const [index, result] of results.entries()) {
       const counted = result.outcome === 'admitted' ? amount : 0;
-      const write = { ...result, via, amount, counted, start, end: this.#site.now };
+      const write = { ...result, via, amount, counted, start, end: this.#cluster.now };
       (index === 0 ? first : second).writes.push(write);
       if (via === 'hold') await this.#endHold(`${pathOf(first.name)}/holds/${id}`, write);
     }
@@ -257,17 +257,17 @@ export class Client {
   }
 
   /** Repeats an idempotent call, at random nodes after the first attempt, until it has a definite response. */
-  #retry(first: SiteNode, ...call: Call): Promise<Reply> {
+  #retry(first: NamespacedNode, ...call: Call): Promise<Reply> {
     let node = first;
     return eventually(JSON.stringify(call), async () => {
       const reply = await send(node, ...call);
-      node = this.#random.pick(this.#site.nodes);
+      node = this.#random.pick(this.#cluster.nodes);
       return reply.status > 0 && reply.status < 500 ? reply : null;
     });
   }
 
   async #succeed(...call: Call): Promise<string> {
-    const { status, body } = await this.#retry(this.#random.pick(this.#site.nodes), ...call);
+    const { status, body } = await this.#retry(this.#random.pick(this.#cluster.nodes), ...call);
     if (status !== 200) throw new Error(`${JSON.stringify(call)} got ${status}: ${body}`);
     return body;
   }

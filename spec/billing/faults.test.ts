@@ -14,7 +14,7 @@ import { slowTest } from '../extent.ts';
 import { needing, unless } from '../needs.ts';
 import { Client, INTERFACES, nameOf } from './client.ts';
 import { type Invoice, invoicesIn, JOB, runJob } from './job.ts';
-import { FAULTS, Site, type SiteNode } from './site.ts';
+import { FAULTS, NamespacedCluster, type NamespacedNode } from './namespaced-cluster.ts';
 import {
   accountErrors,
   activityErrors,
@@ -56,12 +56,12 @@ async function repeating(steps: readonly (() => Promise<unknown>)[], during: () 
 }
 
 /** Injects a fault that spans midnight, and moves on to when the month can be billed. */
-async function crossMidnight(site: Site, month: number, random: SeededRandom) {
-  await pause(Math.max(500, endOf(month) - site.now - random.below(800)));
-  const victim = random.pick(site.nodes);
-  const heal = await site.inject(FAULTS[(seed + month) % FAULTS.length] ?? 'kill', victim);
+async function crossMidnight(cluster: NamespacedCluster, month: number, random: SeededRandom) {
+  await pause(Math.max(500, endOf(month) - cluster.now - random.below(800)));
+  const victim = random.pick(cluster.nodes);
+  const heal = await cluster.inject(FAULTS[(seed + month) % FAULTS.length] ?? 'kill', victim);
   await pause(2_000);
-  site.setClocks(site.now + FINAL_AFTER_MS);
+  cluster.setClocks(cluster.now + FINAL_AFTER_MS);
   await pause(1_500);
   await heal();
   await victim.ready();
@@ -88,12 +88,12 @@ async function run(t: ExecutionContext, months: number) {
   const random = new SeededRandom(seed);
   const fork = () => new SeededRandom(random.below(2 ** 31));
   const directory = await temporaryDirectory(t);
-  const site = new Site(directory);
-  t.teardown(() => site.remove());
-  await site.start(endOf(-1));
+  const cluster = new NamespacedCluster(directory);
+  t.teardown(() => cluster.remove());
+  await cluster.start(endOf(-1));
 
   const clientAt = (index: number) =>
-    new Client(site, site.nodes[index % site.nodes.length] as SiteNode, fork());
+    new Client(cluster, cluster.nodes[index % cluster.nodes.length] as NamespacedNode, fork());
   const clients = Array.from({ length: CLIENTS }, (_, index) => clientAt(index));
   const customers = CUSTOMERS.map((one, index): Customer => {
     const totals = { refunded: 0, resets: 0 };
@@ -116,7 +116,7 @@ async function run(t: ExecutionContext, months: number) {
   const finalRows = new Set<string>();
   const bill = async () => {
     const killAfterMs = jobRandom.chance(0.25) ? 50 + jobRandom.below(250) : undefined;
-    const [{ url }, until] = [jobRandom.pick(site.nodes), site.now - FINAL_AFTER_MS];
+    const [{ url }, until] = [jobRandom.pick(cluster.nodes), cluster.now - FINAL_AFTER_MS];
     const { code, errors } = await runJob({
       database,
       url,
@@ -139,15 +139,15 @@ async function run(t: ExecutionContext, months: number) {
   await repeating([() => bill().then(() => pause(300))], async () => {
     for (let month = 0; month < months; month += 1) {
       // Keys last for a day, so no request may be in flight while the clocks skip weeks.
-      await site.travelTo(endOf(month) - 5_000);
-      if (site.now > endOf(month)) t.log(`slow: the load missed the end of month ${month + 1}`);
-      await repeating([...writers, ...changers, ...supporters], () => crossMidnight(site, month, random));
+      await cluster.travelTo(endOf(month) - 5_000);
+      if (cluster.now > endOf(month)) t.log(`slow: the load missed the end of month ${month + 1}`);
+      await repeating([...writers, ...changers, ...supporters], () => crossMidnight(cluster, month, random));
       await tryEveryInterface(clientAt(month), clients[month + 1] as Client, customers.slice(0, 2));
       await eventually('the job gets a report while holds are open', bill);
       await Promise.all(clients.map((client) => client.finish()));
       await Promise.all(customers.map((customer) => clientAt(0).readAccount(customer)));
     }
-    await site.travelTo(endOf(months + 1));
+    await cluster.travelTo(endOf(months + 1));
   });
   const until = new Date(await eventually('everything is billed', bill)).toISOString();
   t.log('billing runs:', tally(jobs));
@@ -158,8 +158,8 @@ async function run(t: ExecutionContext, months: number) {
       .map(({ name, start, end, used }) => `${name} ${Date.parse(start)} ${Date.parse(end)} ${used}`)
       .sort();
   let report: string[] = [];
-  for (const node of site.nodes) {
-    report = await site.report(node, `prefix=api:&ended=..${until}`);
+  for (const node of cluster.nodes) {
+    report = await cluster.report(node, `prefix=api:&ended=..${until}`);
     t.deepEqual(
       lines(invoices),
       lines(report.map((line) => JSON.parse(line))),

@@ -22,7 +22,7 @@ import { artifact, bundle, hasArtifact } from '../../testbed/built.ts';
 import { slow } from '../extent.ts';
 import { needing, unless } from '../needs.ts';
 import { command } from '../protocols/resp/harness.ts';
-import { type Environment, type Network, obstacle, type Program, Site, UID } from './isolation.ts';
+import { Chroot, type Environment, type Network, obstacle, type Program, UID } from './isolation.ts';
 
 const EXECUTABLE = './challenge/bin/challenge-executable';
 
@@ -68,34 +68,39 @@ built('the tarball has one top-level directory, and is readable by all users', a
   );
 });
 
-let template: Site | undefined;
+let template: Chroot | undefined;
 test.after.always(() => template?.remove());
 
 /** Extracts the tarball once for all tests, because that takes longer than most of them. */
-async function extracted(): Promise<Site> {
+async function extracted(): Promise<Chroot> {
   if (template === undefined) {
-    template = await Site.create();
+    template = await Chroot.create();
     await template.extract(archive);
   }
   return template;
 }
 
-/** Declares a test that runs in an empty root directory; see `Site`. */
-function isolated(title: string, body: (t: ExecutionContext, site: Site) => Promise<void>): void {
+/** Declares a test that runs in an empty root directory; see `Chroot`. */
+function isolated(title: string, body: (t: ExecutionContext, chroot: Chroot) => Promise<void>): void {
   isolatedTest(title, async (t) => {
-    const site = await Site.create();
+    const chroot = await Chroot.create();
     try {
-      await site.copy(await extracted());
-      await body(t, site);
+      await chroot.copy(await extracted());
+      await body(t, chroot);
     } finally {
-      await site.remove();
+      await chroot.remove();
     }
   });
 }
 
 /** Starts a node and waits until it responds. */
-async function start(site: Site, network: Network, id: string, environment?: Environment): Promise<Program> {
-  const program = site.spawn(network, [EXECUTABLE, id], environment);
+async function start(
+  chroot: Chroot,
+  network: Network,
+  id: string,
+  environment?: Environment,
+): Promise<Program> {
+  const program = chroot.spawn(network, [EXECUTABLE, id], environment);
   await program.live();
   return program;
 }
@@ -119,24 +124,24 @@ function dataOf({ output }: Program): string {
 
 isolated(
   'the node keeps its data in the extracted directory, and recovers it after kill -9',
-  async (t, site) => {
-    const network = await site.network();
+  async (t, chroot) => {
+    const network = await chroot.network();
     const spawned = performance.now();
-    const program = await start(site, network, '1');
+    const program = await start(chroot, network, '1');
     t.log(`responded ${Math.round(performance.now() - spawned)} ms after the start`);
     await configure(network);
     t.is(await add(network, '5'), '5');
     t.regex(dataOf(program), /^\/challenge\/quorate-65534-[0-9a-f]{16}\/1$/);
     t.is(await program.stop('SIGKILL'), null);
-    await start(site, network, '1');
+    await start(chroot, network, '1');
     t.is(await read(network), '5');
   },
 );
 
-slow(isolated)('a node loads gRPC only if it serves it', async (t, site) => {
-  const lib = site.path('/challenge/lib');
-  const network = await site.network();
-  const program = site.spawn(network, [EXECUTABLE, '1', '--grpc', '127.0.0.1:8081']);
+slow(isolated)('a node loads gRPC only if it serves it', async (t, chroot) => {
+  const lib = chroot.path('/challenge/lib');
+  const network = await chroot.network();
+  const program = chroot.spawn(network, [EXECUTABLE, '1', '--grpc', '127.0.0.1:8081']);
   await program.live();
   t.is(await program.stop('SIGTERM'), 0);
   for (const file of (await readdir(lib)).filter((name) => name.endsWith('.cjs')))
@@ -144,8 +149,8 @@ slow(isolated)('a node loads gRPC only if it serves it', async (t, site) => {
       await rm(join(lib, file));
       t.log(`removed ${file}`);
     }
-  t.is(await (await site.run([EXECUTABLE, '1', '--grpc', '127.0.0.1:8081'])).exited(), 1);
-  await start(site, network, '1');
+  t.is(await (await chroot.run([EXECUTABLE, '1', '--grpc', '127.0.0.1:8081'])).exited(), 1);
+  await start(chroot, network, '1');
 });
 
 for (const [owner, parent] of [
@@ -154,22 +159,22 @@ for (const [owner, parent] of [
 ] as const)
   slow(isolated)(
     `nodes share a private compile cache in ${parent}, and survive damage to it`,
-    async (t, site) => {
-      await site.chown('/challenge', owner);
-      const networks = [await site.network(), await site.network()] as const;
-      const [first] = await Promise.all([start(site, networks[0], '1'), start(site, networks[1], '2')]);
+    async (t, chroot) => {
+      await chroot.chown('/challenge', owner);
+      const networks = [await chroot.network(), await chroot.network()] as const;
+      const [first] = await Promise.all([start(chroot, networks[0], '1'), start(chroot, networks[1], '2')]);
       await first.stop('SIGKILL');
       const home = dirname(dataOf(first));
       t.is(dirname(home), parent);
-      t.is((await stat(site.path(home))).mode & 0o777, 0o700);
+      t.is((await stat(chroot.path(home))).mode & 0o777, 0o700);
       const cachedModules = async (id: string) => {
-        const program = await start(site, networks[0], id, { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' });
+        const program = await start(chroot, networks[0], id, { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' });
         await program.stop('SIGKILL');
         return program.output.match(/cache for \S+ ?\S*\.cjs was accepted/g)?.length ?? 0;
       };
       const cached = await cachedModules('1');
       t.true(cached > 0);
-      const cache = site.path(join(home, '.compile-cache'));
+      const cache = chroot.path(join(home, '.compile-cache'));
       for (const entry of await readdir(cache, { recursive: true, withFileTypes: true }))
         if (entry.isFile()) await truncate(join(entry.parentPath, entry.name), 30);
       t.is(await cachedModules('1'), 0);
@@ -177,35 +182,38 @@ for (const [owner, parent] of [
     },
   );
 
-isolated('the bundled C library resolves names', async (t, site) => {
-  await mkdir(site.path('/etc'));
-  await writeFile(site.path('/etc/hosts'), '127.0.0.1 actor\n');
-  await writeFile(site.path('/etc/nsswitch.conf'), 'hosts: files dns\n');
-  const network = await site.network();
-  await start(site, network, '1');
+isolated('the bundled C library resolves names', async (t, chroot) => {
+  await mkdir(chroot.path('/etc'));
+  await writeFile(chroot.path('/etc/hosts'), '127.0.0.1 actor\n');
+  await writeFile(chroot.path('/etc/nsswitch.conf'), 'hosts: files dns\n');
+  const network = await chroot.network();
+  await start(chroot, network, '1');
   await network.request('POST', '/config', '{"actors": ["actor"]}');
   t.is(await add(network, '5'), '5');
 });
 
-isolated('the node is open on all addresses, even with variables that `quorate` refuses', async (t, site) => {
-  const network = await site.network();
-  const environment = {
-    QUORATE_OPEN: 'false',
-    QUORATE_POLICY: 'a',
-    QUORATE_NODE: 'a',
-    QUORATE_BACKUP: 'true',
-  };
-  const program = site.spawn(network, [EXECUTABLE, '1'], environment);
-  await program.live();
-  await configure(network);
-  t.is(await add(network, '5'), '5');
-  t.regex(program.output, /"listen":"(?:\[::\]|0\.0\.0\.0):7777"/);
-  t.regex((await site.run([EXECUTABLE, '--help'])).output, /"accept",\s+"reject",\s+default:\s+"accept"/);
-});
+isolated(
+  'the node is open on all addresses, even with variables that `quorate` refuses',
+  async (t, chroot) => {
+    const network = await chroot.network();
+    const environment = {
+      QUORATE_OPEN: 'false',
+      QUORATE_POLICY: 'a',
+      QUORATE_NODE: 'a',
+      QUORATE_BACKUP: 'true',
+    };
+    const program = chroot.spawn(network, [EXECUTABLE, '1'], environment);
+    await program.live();
+    await configure(network);
+    t.is(await add(network, '5'), '5');
+    t.regex(program.output, /"listen":"(?:\[::\]|0\.0\.0\.0):7777"/);
+    t.regex((await chroot.run([EXECUTABLE, '--help'])).output, /"accept",\s+"reject",\s+default:\s+"accept"/);
+  },
+);
 
-isolated('the node runs Lua scripts', async (t, site) => {
-  const network = await site.network();
-  await site.spawn(network, [EXECUTABLE, '1', '--redis', '127.0.0.1:6379']).live();
+isolated('the node runs Lua scripts', async (t, chroot) => {
+  const network = await chroot.network();
+  await chroot.spawn(network, [EXECUTABLE, '1', '--redis', '127.0.0.1:6379']).live();
   await configure(network);
   t.is(await add(network, '5'), '5');
   t.is(
@@ -214,50 +222,50 @@ isolated('the node runs Lua scripts', async (t, site) => {
   );
 });
 
-isolated('the launcher execs the node, so no shell remains and SIGTERM stops it', async (t, site) => {
-  const program = await start(site, await site.network(), '1');
-  t.deepEqual(await site.processes(), [program.pid]);
+isolated('the launcher execs the node, so no shell remains and SIGTERM stops it', async (t, chroot) => {
+  const program = await start(chroot, await chroot.network(), '1');
+  t.deepEqual(await chroot.processes(), [program.pid]);
   t.is(await program.stop('SIGTERM'), 0);
-  t.deepEqual(await site.processes(), []);
+  t.deepEqual(await chroot.processes(), []);
   // The challenge requires an open cluster, so there is no warning about that.
   t.notRegex(program.output, /"level":"warn"/);
 });
 
 isolated(
   'the same layout with the full CLI, as in the release archive, can start a cluster',
-  async (t, site) => {
-    const lib = site.path('/challenge/lib');
+  async (t, chroot) => {
+    const lib = chroot.path('/challenge/lib');
     for (const file of (await readdir(bundle())).filter((name) => name.endsWith('.mjs')))
       await copyFile(join(bundle(), file), join(lib, file));
     await writeFile(join(lib, 'quorate.cjs'), "import('./quorate.mjs')");
     // The child nodes need /dev/null for their standard streams.
-    await mkdir(site.path('/dev'));
-    await writeFile(site.path('/dev/null'), '');
-    await site.chown('/dev/null', UID);
-    const program = site.spawn(await site.network(), [EXECUTABLE, 'cluster', '--nodes', '1']);
+    await mkdir(chroot.path('/dev'));
+    await writeFile(chroot.path('/dev/null'), '');
+    await chroot.chown('/dev/null', UID);
+    const program = chroot.spawn(await chroot.network(), [EXECUTABLE, 'cluster', '--nodes', '1']);
     await program.live();
-    t.is((await site.processes()).length, 2);
+    t.is((await chroot.processes()).length, 2);
     t.is(await program.stop('SIGTERM'), 0);
-    t.deepEqual(await site.processes(), []);
+    t.deepEqual(await chroot.processes(), []);
   },
 );
 
-slow(isolated)('nodes with different IDs share a directory but no data', async (t, site) => {
-  const networks = [await site.network(), await site.network()] as const;
-  await Promise.all([start(site, networks[0], '1'), start(site, networks[1], '01')]);
+slow(isolated)('nodes with different IDs share a directory but no data', async (t, chroot) => {
+  const networks = [await chroot.network(), await chroot.network()] as const;
+  await Promise.all([start(chroot, networks[0], '1'), start(chroot, networks[1], '01')]);
   for (const network of networks) await configure(network);
   t.is(await add(networks[0], '5'), '5');
   t.is(await read(networks[1]), '0');
 });
 
-slow(isolated)('extracting the tarball again over an old copy starts with no data', async (t, site) => {
-  const network = await site.network();
-  const program = await start(site, network, '1');
+slow(isolated)('extracting the tarball again over an old copy starts with no data', async (t, chroot) => {
+  const network = await chroot.network();
+  const program = await start(chroot, network, '1');
   await configure(network);
   t.is(await add(network, '5'), '5');
   await program.stop('SIGTERM');
-  await site.extract(archive);
-  await start(site, network, '1');
+  await chroot.extract(archive);
+  await start(chroot, network, '1');
   t.like(await network.request('GET', '/counter/a/value'), { status: 503 });
   await configure(network);
   t.is(await read(network), '0');
@@ -265,19 +273,19 @@ slow(isolated)('extracting the tarball again over an old copy starts with no dat
 
 slow(isolated)(
   'with a read-only directory, the node finds its data again regardless of TMPDIR',
-  async (t, site) => {
-    const network = await site.network();
-    await site.chown('/challenge', 0);
-    const first = await start(site, network, '1');
+  async (t, chroot) => {
+    const network = await chroot.network();
+    await chroot.chown('/challenge', 0);
+    const first = await start(chroot, network, '1');
     t.regex(dataOf(first), /^\/tmp\/quorate-65534-[0-9a-f]{16}\/1$/);
-    t.is((await stat(site.path(dirname(dataOf(first))))).mode & 0o777, 0o700);
+    t.is((await stat(chroot.path(dirname(dataOf(first))))).mode & 0o777, 0o700);
     await configure(network);
     t.is(await add(network, '5'), '5');
     await first.stop('SIGKILL');
     // The directory is writable now, but existing data takes precedence.
-    await site.chown('/challenge', UID);
+    await chroot.chown('/challenge', UID);
     for (const TMPDIR of ['/nowhere', '', 'relative', '/challenge']) {
-      const next = await start(site, network, '1', { TMPDIR });
+      const next = await start(chroot, network, '1', { TMPDIR });
       t.is(dataOf(next), dataOf(first), TMPDIR);
       t.is(await read(network), '5');
       await next.stop('SIGTERM');
@@ -287,10 +295,10 @@ slow(isolated)(
 
 slow(isolated)(
   'without /tmp, the node falls back to TMPDIR and HOME, or else lists the paths that it tried',
-  async (t, site) => {
-    await site.chown('/challenge', 0);
-    await chmod(site.path('/tmp'), 0o755);
-    const failed = await site.run([EXECUTABLE, '1']);
+  async (t, chroot) => {
+    await chroot.chown('/challenge', 0);
+    await chmod(chroot.path('/tmp'), 0o755);
+    const failed = await chroot.run([EXECUTABLE, '1']);
     t.is(await failed.exited(), 1);
     t.regex(failed.output, /^challenge-executable: no usable data directory found; set QUORATE_DATA/);
     t.regex(
@@ -298,19 +306,19 @@ slow(isolated)(
       /\n {2}\/challenge\/quorate-.*EACCES.*\n {2}\/var\/tmp\/quorate-.*ENOENT.*\n {2}\/tmp\/quorate-/,
     );
 
-    const network = await site.network();
+    const network = await chroot.network();
     for (const variable of ['TMPDIR', 'HOME', 'QUORATE_DATA']) {
       const directory = `/a directory/${variable}`;
-      await mkdir(site.path(directory), { recursive: true });
-      await site.chown(directory, UID);
-      const program = await start(site, network, variable, { [variable]: directory });
+      await mkdir(chroot.path(directory), { recursive: true });
+      await chroot.chown(directory, UID);
+      const program = await start(chroot, network, variable, { [variable]: directory });
       t.true(dataOf(program).startsWith(`${directory}/`), dataOf(program));
       await program.stop('SIGTERM');
     }
   },
 );
 
-isolated('invalid arguments and --help print the usage', async (t, site) => {
+isolated('invalid arguments and --help print the usage', async (t, chroot) => {
   const cases: readonly (readonly [args: readonly string[], message: RegExp])[] = [
     [[], /missing required argument 'id'.*Usage: challenge-executable <id>/s],
     [[''], /Expected 1 to 64 letters, digits.*Usage/s],
@@ -319,28 +327,28 @@ isolated('invalid arguments and --help print the usage', async (t, site) => {
     [['--port', '1'], /unknown option '--port'.*Usage/s],
   ];
   for (const [args, message] of cases) {
-    const program = await site.run([EXECUTABLE, ...args]);
+    const program = await chroot.run([EXECUTABLE, ...args]);
     t.is(await program.exited(), 1);
     t.regex(program.output, message);
   }
-  const help = await site.run([EXECUTABLE, '--help']);
+  const help = await chroot.run([EXECUTABLE, '--help']);
   t.is(await help.exited(), 0);
   t.regex(help.output, /^Usage: challenge-executable \[options\] <id>.*QUORATE_DATA.*\/var\/tmp/s);
 });
 
 isolated(
   'the launcher works from any directory, through any path without a colon, and in any environment',
-  async (t, site) => {
+  async (t, chroot) => {
     const run = async (script: string, environment?: Environment) =>
-      (await site.run(['/bin/sh', '-c', script], environment)).output;
+      (await chroot.run(['/bin/sh', '-c', script], environment)).output;
     t.regex(await run('cd challenge/bin && sh challenge-executable --help'), /^Usage/);
     t.regex(await run('cd /tmp && PATH=/challenge/bin && challenge-executable --help'), /^Usage/);
     t.regex(await run('cd /tmp && ln -s ../challenge/bin/challenge-executable a && ./a --help'), /^Usage/);
     const environment = { NODE_OPTIONS: '--nonsense', OPENSSL_CONF: '/nowhere', LD_LIBRARY_PATH: '/nowhere' };
     t.regex(await run(`${EXECUTABLE} --help`, environment), /^Usage/);
-    await rename(site.path('/challenge'), site.path('/a directory'));
+    await rename(chroot.path('/challenge'), chroot.path('/a directory'));
     t.regex(await run("'/a directory/bin/challenge-executable' --help"), /^Usage/);
-    await rename(site.path('/a directory'), site.path('/a:directory'));
+    await rename(chroot.path('/a directory'), chroot.path('/a:directory'));
     t.regex(await run('/a:directory/bin/challenge-executable --help'), /expected a path without :/);
   },
 );

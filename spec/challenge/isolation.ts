@@ -98,7 +98,7 @@ export class Program {
 }
 
 /** A chroot that contains only /tmp, a static busybox as /bin/sh, and the extracted tarball. */
-export class Site {
+export class Chroot {
   readonly #directory: string;
   readonly #networks: Network[] = [];
   readonly #programs: Program[] = [];
@@ -107,14 +107,14 @@ export class Site {
     this.#directory = directory;
   }
 
-  static async create(): Promise<Site> {
-    const site = new Site(await mkdtemp(join(tmpdir(), 'quorate-challenge-')));
-    await chmod(site.path('/'), 0o755);
-    await mkdir(site.path('/bin'));
-    await copyFile('/bin/busybox', site.path('/bin/sh'));
-    await mkdir(site.path('/tmp'));
-    await chmod(site.path('/tmp'), 0o1777);
-    return site;
+  static async create(): Promise<Chroot> {
+    const chroot = new Chroot(await mkdtemp(join(tmpdir(), 'quorate-challenge-')));
+    await chmod(chroot.path('/'), 0o755);
+    await mkdir(chroot.path('/bin'));
+    await copyFile('/bin/busybox', chroot.path('/bin/sh'));
+    await mkdir(chroot.path('/tmp'));
+    await chmod(chroot.path('/tmp'), 0o1777);
+    return chroot;
   }
 
   /** Converts a path inside the chroot to a host path. */
@@ -129,7 +129,7 @@ export class Site {
   }
 
   /** Copies the files that `other` has extracted. */
-  async copy(other: Site): Promise<void> {
+  async copy(other: Chroot): Promise<void> {
     await execute('cp', ['-a', other.path('/challenge'), this.#directory]);
   }
 
@@ -144,8 +144,8 @@ export class Site {
   }
 
   spawn(network: Network, command: readonly string[], environment: Environment = {}): Program {
-    const chroot = ['chroot', `--userspec=${UID}:${UID}`, '--groups=', this.#directory];
-    const child = spawn('nsenter', [`--net=${network.file}`, ...chroot, ...command], {
+    const confined = ['chroot', `--userspec=${UID}:${UID}`, '--groups=', this.#directory];
+    const child = spawn('nsenter', [`--net=${network.file}`, ...confined, ...command], {
       env: { PATH: process.env.PATH, ...environment },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -179,12 +179,12 @@ export class Site {
 export async function obstacle(): Promise<string | null> {
   if (process.getuid?.() !== 0) return 'requires root';
   try {
-    const site = await Site.create();
+    const chroot = await Chroot.create();
     try {
-      const shell = await site.run(['/bin/sh', '-c', ':']);
+      const shell = await chroot.run(['/bin/sh', '-c', ':']);
       return (await shell.exited()) === 0 ? null : shell.output;
     } finally {
-      await site.remove();
+      await chroot.remove();
     }
   } catch (error) {
     return String(error);

@@ -12,7 +12,7 @@ import type { Browser, Locator, Page } from 'playwright-core';
 import { buildChallenge } from '../../scripts/challenge.ts';
 import { number } from '../../testbed/command-line.ts';
 import { missing } from '../../testbed/network/network.ts';
-import { Site } from '../harness/site.ts';
+import { Deployment } from '../harness/deployment.ts';
 import { launchBrowser, PHONE } from './browser.ts';
 import { checkFiveNodes } from './five-nodes.ts';
 import { Load } from './load.ts';
@@ -41,17 +41,17 @@ await new Command('dashboard')
     const directory = await mkdtemp(join(tmpdir(), 'quorate-dashboard-'));
     const tarball = join(directory, 'challenge.tar.gz');
     await buildChallenge(tarball);
-    const site = await Site.create(tarball, 3, { isTraced: false });
+    const deployment = await Deployment.create(tarball, 3, { isTraced: false });
     const browser = await launchBrowser();
     try {
       if (options.screenshots !== undefined) await takeScreenshots(browser, options.screenshots);
       await checkTokens(browser, directory, TIMEOUT_MS);
       await checkFiveNodes(browser, TIMEOUT_MS);
-      await site.open();
-      await checkDashboard(site, browser, options);
+      await deployment.open();
+      await checkDashboard(deployment, browser, options);
     } finally {
       await browser.close();
-      await site.remove();
+      await deployment.remove();
       await rm(directory, { recursive: true });
     }
     process.exit();
@@ -61,7 +61,11 @@ await new Command('dashboard')
 /** Saves a screenshot of the whole page, if `--states` asks for it. */
 type Capture = (state: string) => Promise<unknown>;
 
-async function checkDashboard(site: Site, browser: Browser, { seconds, states }: Options): Promise<void> {
+async function checkDashboard(
+  deployment: Deployment,
+  browser: Browser,
+  { seconds, states }: Options,
+): Promise<void> {
   const pageErrors: string[] = [];
   const page = await browser.newPage({ viewport: WIDE });
   page.setDefaultTimeout(TIMEOUT_MS);
@@ -73,8 +77,8 @@ async function checkDashboard(site: Site, browser: Browser, { seconds, states }:
   });
   const capture: Capture = async (state) =>
     states && page.screenshot({ path: join(states, `${state}.png`), fullPage: true });
-  const url = site.instances[0]?.url ?? '';
-  const load = new Load(site.instances.map((instance) => instance.url));
+  const url = deployment.instances[0]?.url ?? '';
+  const load = new Load(deployment.instances.map((instance) => instance.url));
   await pause(1_000 * seconds);
   await page.goto(`${url}/#/cluster`);
   await expectState(page, 'Healthy', 'All 3 nodes are connected');
@@ -84,10 +88,10 @@ async function checkDashboard(site: Site, browser: Browser, { seconds, states }:
   await capture('healthy');
   await checkCounterPage(page, url, capture);
   await checkPhone(page, url, capture);
-  await checkLinks(page, site);
-  await checkOutage(page, site, capture);
+  await checkLinks(page, deployment);
+  await checkOutage(page, deployment, capture);
   load.end();
-  await site.instances[0]?.stop('SIGKILL');
+  await deployment.instances[0]?.stop('SIGKILL');
   await expectDetected(page, /is not responding$/, 'a crash of the serving node');
   await expectState(page, 'Critical', /is not responding$/);
   assert.equal(await figure(page, 'Counted').textContent(), '–');
@@ -173,28 +177,28 @@ async function checkPhone(page: Page, url: string, capture: Capture): Promise<vo
   await page.setViewportSize(WIDE);
 }
 
-async function checkLinks(page: Page, site: Site): Promise<void> {
+async function checkLinks(page: Page, deployment: Deployment): Promise<void> {
   for (const [node, what] of [
     [2, 'a cut link'],
     [1, 'a cut link at the serving node'],
   ] as const) {
-    await site.network.cut([node], [3], 'drop');
-    await site.network.cut([3], [node], 'drop');
+    await deployment.network.cut([node], [3], 'drop');
+    await deployment.network.cut([3], [node], 'drop');
     await expectDetected(page, new RegExp(`^Nodes ${node} and 3 `), what);
-    await site.network.heal();
+    await deployment.network.heal();
     await waitForHeadline(page, 'All 3 nodes are connected');
   }
 }
 
-async function checkOutage(page: Page, site: Site, capture: Capture): Promise<void> {
-  await site.instances[2]?.stop('SIGKILL');
+async function checkOutage(page: Page, deployment: Deployment, capture: Capture): Promise<void> {
+  await deployment.instances[2]?.stop('SIGKILL');
   await expectDetected(page, 'Node 3 is unreachable', 'a killed node');
   await expectState(page, 'Warning', 'Node 3 is unreachable');
   await page.getByText('A majority is available, and writes are being committed.').waitFor();
   await page.getByText('Writes in the last minute, on 2 of 3 nodes').waitFor();
   await capture('node-down');
 
-  await site.instances[1]?.stop('SIGKILL');
+  await deployment.instances[1]?.stop('SIGKILL');
   await expectDetected(page, /^No majority/, 'a lost majority');
   await expectState(page, 'Critical', 'No majority: 2 of 3 nodes are unreachable');
   assert.equal(await figure(page, 'Mean write latency').textContent(), '–');

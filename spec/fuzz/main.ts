@@ -14,8 +14,8 @@ import { integer } from '../../testbed/command-line.ts';
 import { SeededRandom } from '../../testbed/random.ts';
 import { stopAll } from '../../testbed/resources.ts';
 import { type Call, callOf, send } from './calls.ts';
+import { type Finding, FuzzedCluster } from './fuzzed-cluster.ts';
 import { POLICIES, ROUTE_NAMES } from './requests.ts';
-import { type Finding, Site } from './site.ts';
 
 const DESCRIPTOR_SAMPLES = 120;
 /** The pause between the client's increments, and between bursts of fuzzed connections. */
@@ -66,15 +66,15 @@ const holds = await withHeapProbe(() =>
   withTokens((tokens) =>
     Certificates.with((certificates) =>
       PolicyFile.with(POLICIES, ({ flags }) =>
-        Site.with({ name: 'open', flags }, (open) =>
-          Site.with(
+        FuzzedCluster.with({ name: 'open', flags }, (open) =>
+          FuzzedCluster.with(
             { name: 'TLS and tokens', flags: [...flags, ...certificates.flags], tokens },
             async (secured) => {
               // Replay only one peer's link. Posing as both peers would legitimately isolate an open node.
               const link = open.tap.recordings.findLast((bytes) => bytes.includes('GET /peer/link'));
               if (link === undefined) throw new Error('no link was recorded');
               const tls = secured.tap.recordings.filter(({ length }) => length > 0);
-              return (await Promise.all([open, secured].map((site) => visit(site, link, tls)))).every(
+              return (await Promise.all([open, secured].map((fuzzed) => visit(fuzzed, link, tls)))).every(
                 Boolean,
               );
             },
@@ -87,9 +87,9 @@ const holds = await withHeapProbe(() =>
 console.log(`\n${holds ? 'passed' : 'FAILED'} with seed ${seed}, load average ${loadavg()[0]?.toFixed(1)}`);
 process.exitCode = holds ? 0 : 1;
 
-async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<boolean> {
+async function visit(fuzzed: FuzzedCluster, link: Buffer, tls: readonly Buffer[]): Promise<boolean> {
   const random = new SeededRandom(seed);
-  const target = { ...site.target, link, tls };
+  const target = { ...fuzzed.target, link, tls };
   const sent = new Map<string, number>();
   const responses = new Responses();
   const inFlight = new Set<Promise<void>>();
@@ -110,9 +110,9 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
     // Send less on a busy machine. Catching up in one burst would stall the taps, and with them the links.
     const due = Math.min(connections, now() * rate, calls + (2 * rate * PAUSE_MS) / 1_000);
     for (; calls < due; calls += 1) {
-      if (isSampleDue(DESCRIPTOR_SAMPLES)) site.sampleDescriptors();
+      if (isSampleDue(DESCRIPTOR_SAMPLES)) fuzzed.sampleDescriptors();
       // A leak follows the connections, and not the clock.
-      if (isSampleDue(HEAP_SAMPLES)) await inTurn(() => site.sampleHeap(calls));
+      if (isSampleDue(HEAP_SAMPLES)) await inTurn(() => fuzzed.sampleHeap(calls));
       const next = callOf(random, target, calls);
       sent.set(next.kind, (sent.get(next.kind) ?? 0) + 1);
       const sending = send(next).then((status) => responses.record(next, status));
@@ -120,12 +120,12 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
       void sending.then(() => inFlight.delete(sending));
     }
   };
-  await Promise.all([repeat(() => inTurn(() => site.count())), repeat(call)]);
+  await Promise.all([repeat(() => inTurn(() => fuzzed.count())), repeat(call)]);
   await Promise.all(inFlight);
-  await site.sampleHeap(calls);
-  const findings = [...(await site.findings()), responses.finding()];
+  await fuzzed.sampleHeap(calls);
+  const findings = [...(await fuzzed.findings()), responses.finding()];
   const kinds = [...sent].map(([kind, count]) => `${kind} ${count}`).sort();
-  console.log(`\n${site.name}: ${calls} connections: ${kinds.join(', ')}`);
+  console.log(`\n${fuzzed.name}: ${calls} connections: ${kinds.join(', ')}`);
   for (const [holds, text] of findings) console.log(`  ${holds ? 'ok    ' : 'FAILED'} ${text}`);
   return findings.every(([holds]) => holds);
 }

@@ -22,15 +22,15 @@ const run = promisify(execFile);
 const SCENARIOS = ['majority-minority'];
 const SHORTENED = 0.4;
 
-/** Ends while a site is up. A client that ran once the site's route is gone would send its requests by the default route. */
+/** Ends while a deployment is up. A client that ran once the deployment's route is gone would send its requests by the default route. */
 const ENDING = `
   import { existsSync, writeSync } from 'node:fs';
   import { cleanUpOnInterrupt } from '${import.meta.resolve('./command.ts')}';
-  import { Site } from '${import.meta.resolve('./site.ts')}';
+  import { Deployment } from '${import.meta.resolve('./deployment.ts')}';
   const [, tarball, ending] = process.argv;
   cleanUpOnInterrupt();
-  const site = await Site.create(tarball, 1);
-  await site.instances[0].start();
+  const deployment = await Deployment.create(tarball, 1);
+  await deployment.instances[0].start();
   writeSync(1, 'started\\n');
   if (ending === 'crash') throw new Error('as intended');
   process.kill(process.pid, 'SIGTERM');

@@ -202,7 +202,7 @@ export class Instance implements Target {
     }
   }
 
-  /** The error quotes the log, because that is deleted along with the site. */
+  /** The error quotes the log, because that is deleted along with the deployment. */
   #failure(message: string): Error {
     const lines = readFileSync(this.logFile, 'utf8').trimEnd().split('\n').slice(-QUOTED_LOG_LINES);
     return new Error(`${message} at ${new Date().toISOString()}. Its log ends with:\n${lines.join('\n')}`);

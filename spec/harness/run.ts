@@ -4,9 +4,9 @@ import { SeededRandom } from '../../testbed/random.ts';
 import { Load } from '../history/load.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { examine } from '../history/verdict.ts';
+import { Deployment } from './deployment.ts';
 import { type Availability, availability } from './measures.ts';
 import { HOT, type Scenario } from './scenarios/scenario.ts';
-import { Site } from './site.ts';
 import { type Expectation, type Recovery, Stage } from './stage.ts';
 
 export interface RunOptions {
@@ -64,10 +64,10 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
   const random = new SeededRandom(seed);
   const { late = 0, spare = 0, changesMembers = spare > 0 } = scenario;
   // The trace checker does not model membership changes.
-  const site = await Site.create(tarball, nodes, { isTraced: !changesMembers });
-  const members = site.instances.slice(0, nodes - spare);
+  const deployment = await Deployment.create(tarball, nodes, { isTraced: !changesMembers });
+  const members = deployment.instances.slice(0, nodes - spare);
   const load = new Load({
-    targets: site.instances,
+    targets: deployment.instances,
     clients: MIXES.length * nodes,
     mixes: MIXES,
     counters: COUNTERS,
@@ -76,12 +76,12 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
     pace: PACE,
     ...scenario.load,
   });
-  const stage = new Stage({ site, members, load, random, cut, scale });
+  const stage = new Stage({ deployment, members, load, random, cut, scale });
   const violations: string[] = [];
-  const sampler = new Sampler(site);
+  const sampler = new Sampler(deployment);
   try {
-    await Promise.all(site.instances.slice(nodes - spare).map((instance) => instance.start()));
-    await site.open(members.slice(0, members.length - late), members);
+    await Promise.all(deployment.instances.slice(nodes - spare).map((instance) => instance.start()));
+    await deployment.open(members.slice(0, members.length - late), members);
     await scenario.prepare?.(stage);
     load.start();
     sampler.start();
@@ -95,7 +95,7 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
     const verdict = await examine(stage.members, load);
     violations.push(...verdict.violations);
     const samples = await sampler.stop();
-    violations.push(...(await site.examineTraces(load.operations)));
+    violations.push(...(await deployment.examineTraces(load.operations)));
     const seen = stage.phases.flatMap((phase) => availability(load.operations, phase));
     const expectations = violations.length > 0 ? [] : stage.expectations;
     return {
@@ -115,12 +115,15 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
       })),
       agreedWithin: verdict.agreedWithin,
       samples,
-      logs: violations.length === 0 ? [] : await Promise.all(site.instances.map((one) => site.log(one))),
+      logs:
+        violations.length === 0
+          ? []
+          : await Promise.all(deployment.instances.map((one) => deployment.log(one))),
     };
   } finally {
     await load.stop();
     await sampler.stop();
-    await site.remove();
+    await deployment.remove();
   }
 }
 
@@ -132,13 +135,13 @@ function describeError(error: unknown): string {
 
 /** Samples process and disk usage once per second. */
 class Sampler {
-  readonly #site: Site;
+  readonly #deployment: Deployment;
   readonly #samples: Sample[] = [];
   readonly #stopping = new AbortController();
   #watching: Promise<void> = Promise.resolve();
 
-  constructor(site: Site) {
-    this.#site = site;
+  constructor(deployment: Deployment) {
+    this.#deployment = deployment;
   }
 
   start(): void {
@@ -155,12 +158,12 @@ class Sampler {
     const start = performance.now();
     const { signal } = this.#stopping;
     while (!signal.aborted) {
-      const usages = await Promise.all(this.#site.instances.map((instance) => instance.usage()));
+      const usages = await Promise.all(this.#deployment.instances.map((instance) => instance.usage()));
       this.#samples.push({
         seconds: (performance.now() - start) / 1_000,
         rssBytes: Math.max(...usages.map((usage) => usage?.rssBytes ?? 0)),
         fds: Math.max(...usages.map((usage) => usage?.fds ?? 0)),
-        diskBytes: await this.#site.diskBytes(),
+        diskBytes: await this.#deployment.diskBytes(),
       });
       await pause(SAMPLE_INTERVAL_MS, undefined, { signal }).catch(() => {});
     }

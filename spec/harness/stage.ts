@@ -4,6 +4,7 @@ import type { Cut } from '../../testbed/network/network.ts';
 import type { SeededRandom } from '../../testbed/random.ts';
 import type { Load } from '../history/load.ts';
 import { InvariantViolation } from '../history/operation.ts';
+import type { Deployment } from './deployment.ts';
 import type { Instance, Traffic } from './instance.ts';
 import {
   type Availability,
@@ -13,7 +14,6 @@ import {
   type Phase,
   type Side,
 } from './measures.ts';
-import type { Site } from './site.ts';
 
 /** How quickly the cluster recovered, in milliseconds since the last fault was removed. */
 export interface Recovery {
@@ -37,7 +37,7 @@ export interface Expectation {
 }
 
 export interface StageOptions {
-  readonly site: Site;
+  readonly deployment: Deployment;
   readonly members: readonly Instance[];
   readonly load: Load;
   readonly random: SeededRandom;
@@ -60,7 +60,7 @@ const WATCHED = 8;
 
 /** What a scenario controls: the instances, the network, and the client load. */
 export class Stage {
-  readonly site: Site;
+  readonly deployment: Deployment;
   readonly nodes: readonly Instance[];
   /** The current members of the cluster. */
   members: readonly Instance[];
@@ -73,9 +73,9 @@ export class Stage {
   readonly #scale: number;
   #phase: Omit<Phase, 'end'> | null = null;
 
-  constructor({ site, members, load, random, cut, scale }: StageOptions) {
-    this.site = site;
-    this.nodes = site.instances;
+  constructor({ deployment, members, load, random, cut, scale }: StageOptions) {
+    this.deployment = deployment;
+    this.nodes = deployment.instances;
     this.members = members;
     this.load = load;
     this.random = random;
@@ -128,7 +128,7 @@ export class Stage {
   /** Blocks packets from `from` to `to`, in that direction only. */
   async cut(from: readonly Instance[], to: readonly Instance[], how = this.#cut): Promise<void> {
     const ids = (nodes: readonly Instance[]) => nodes.map(({ id }) => id);
-    await this.site.network.cut(ids(from), ids(to), how);
+    await this.deployment.network.cut(ids(from), ids(to), how);
   }
 
   /** Waits until exactly one instance reports that it is the leader, and returns it. All instances must be running. */
@@ -146,7 +146,7 @@ export class Stage {
   async heal(): Promise<void> {
     const after = this.#phase?.name;
     this.endPhase();
-    await this.site.network.heal();
+    await this.deployment.network.heal();
     await this.recover(after);
   }
 

@@ -1,16 +1,16 @@
 /** Nodes that read their links promptly, but take seconds to work through their inboxes (docs/internals/protocol.md, "Timeouts"). */
 import test from 'ava';
 import { INPUTS_PER_TURN } from '../../src/consensus/engine/engine.ts';
-import { type Machine, Site } from './counter/partial/site.ts';
+import { type Machine, MeshCluster } from './counter/partial/mesh-cluster.ts';
 
 const WRITES = 1_000;
 
 for (const busy of [['leader'], ['origin'], ['origin', 'other']])
   test(`busy ${busy.join(' and ')}: a burst of writes drains without a retry storm or a new term`, (t) => {
-    const site = new Site(1, 3);
+    const cluster = new MeshCluster(1, 3);
     // Each flush ends with a turn, so fast ones would drain the inbox.
-    Object.assign(site.world.faultRates, { flush: 30 });
-    const [leader, other, origin] = site.machines as [Machine, Machine, Machine];
+    Object.assign(cluster.world.faultRates, { flush: 30 });
+    const [leader, other, origin] = cluster.machines as [Machine, Machine, Machine];
     for (const [role, machine] of Object.entries({ leader, other, origin })) {
       machine.crash();
       machine.host.inputsPerTurn = busy.includes(role) ? 1 : INPUTS_PER_TURN;
@@ -18,17 +18,17 @@ for (const busy of [['leader'], ['origin'], ['origin', 'other']])
       machine.start();
     }
     const add = (counter: string) => origin.execute({ type: 'sum', counter, amount: 1n }, () => {});
-    const accepts = () => site.machines.reduce((sum, { sentAccepts }) => sum + sentAccepts, 0);
-    site.runFor(2_000);
+    const accepts = () => cluster.machines.reduce((sum, { sentAccepts }) => sum + sentAccepts, 0);
+    cluster.runFor(2_000);
     add('first');
-    site.runFor(5_000);
-    t.true(site.leader === leader);
+    cluster.runFor(5_000);
+    t.true(cluster.leader === leader);
     const [{ term }, before] = [leader.core.stats, accepts()];
     for (let at = 0; at < WRITES; at += 1) {
       add(`c${at}`);
     }
-    site.runFor(30_000);
-    for (const { core, logged } of site.machines) {
+    cluster.runFor(30_000);
+    for (const { core, logged } of cluster.machines) {
       t.like(core.stats, { term, inFlight: 0 });
       t.false(logged.includes('node is slow'));
     }

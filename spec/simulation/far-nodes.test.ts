@@ -10,7 +10,7 @@ import type { NodeService } from '../../src/service/api/service.ts';
 import { type Client, NO_TOKENS } from '../../src/service/auth/access.ts';
 import { metered, ProtocolMetrics, ScriptMetrics } from '../../src/service/statistics/metrics.ts';
 import { all, keyed, keyOf, part } from '../service/api/cluster.ts';
-import { type Machine, Site } from './counter/partial/site.ts';
+import { type Machine, MeshCluster } from './counter/partial/mesh-cluster.ts';
 
 type Three = readonly [Machine, Machine, Machine];
 
@@ -18,9 +18,9 @@ const ADD = { type: 'sum', counter: 'hot', amount: 1n } as const;
 const READ = { type: 'linearizable read', counter: 'hot', all: false } as const;
 
 /** A settled cluster with these round trips between nodes 1–2, 1–3 and 2–3. */
-function cluster(...roundTrips: [number, number, number]): { site: Site; nodes: Three } {
-  const site = new Site(1, 3);
-  const nodes = site.machines as Three;
+function apart(...roundTrips: [number, number, number]): { cluster: MeshCluster; nodes: Three } {
+  const cluster = new MeshCluster(1, 3);
+  const nodes = cluster.machines as Three;
   const [a, b, c] = nodes;
   for (const [at, [from, to]] of (
     [
@@ -29,29 +29,29 @@ function cluster(...roundTrips: [number, number, number]): { site: Site; nodes: 
       [b, c],
     ] as const
   ).entries())
-    site.shape(from, to, { latency: (roundTrips[at] as number) / 2 });
-  site.runFor(2_000);
+    cluster.shape(from, to, { latency: (roundTrips[at] as number) / 2 });
+  cluster.runFor(2_000);
   a.execute(ADD, () => {});
-  site.runFor(13_000);
-  return { site, nodes };
+  cluster.runFor(13_000);
+  return { cluster, nodes };
 }
 
 type Call = (done: (result: { readonly type: string }) => void) => void;
 
 /** Runs each call again as soon as it has ended, for `ms`. Returns the distinct outcomes. */
-function repeat(site: Site, ms: number, calls: readonly Call[]): string[] {
-  const [end, outcomes] = [site.agenda.now + ms, new Set<string>()];
+function repeat(cluster: MeshCluster, ms: number, calls: readonly Call[]): string[] {
+  const [end, outcomes] = [cluster.agenda.now + ms, new Set<string>()];
   let running = calls.length;
   const next = (call: Call) => {
-    if (site.agenda.now >= end) running -= 1;
+    if (cluster.agenda.now >= end) running -= 1;
     else
       call(({ type }) => {
         outcomes.add(type);
-        site.agenda.after(1, () => next(call));
+        cluster.agenda.after(1, () => next(call));
       });
   };
   calls.forEach(next);
-  while (running > 0) site.runFor(100);
+  while (running > 0) cluster.runFor(100);
   return [...outcomes].sort();
 }
 
@@ -64,7 +64,7 @@ function clients(nodes: Three, count: number, request: (id: string) => Request):
 }
 
 /** A client of the real script runner, whose script reads the counter and adds 1. */
-function scripts(site: Site, node: Machine): Call {
+function scripts(cluster: MeshCluster, node: Machine): Call {
   const { host } = node;
   const service = {
     get now() {
@@ -76,7 +76,7 @@ function scripts(site: Site, node: Machine): Call {
     peek: (counter: string) => latestValue(valueIn(node.core.peek(counter) ?? zero), host.time),
     policyOf: () => null,
   } as Partial<NodeService> as NodeService;
-  const schedule = (act: () => void) => site.agenda.after(1, () => host.run(host.proc, act));
+  const schedule = (act: () => void) => cluster.agenda.after(1, () => host.run(host.proc, act));
   const run: Interpreter['run'] = ({ jobs }, _, done) =>
     schedule(() =>
       done({
@@ -94,28 +94,28 @@ function scripts(site: Site, node: Machine): Call {
         throw error;
       },
     },
-    { now: () => site.agenda.now, schedule },
+    { now: () => cluster.agenda.now, schedule },
   );
   const [caller, client] = [new ScriptCaller(1, () => {}), NO_TOKENS.anonymous as Client];
   return (done) =>
     runner.submit({ caller, client, counter: 'hot', steps: [{ type: 'script' } as ScriptCall], done });
 }
 
-function timed(site: Site, node: Machine, request: Request): { result: Result; ms: number } {
-  const start = site.agenda.now;
+function timed(cluster: MeshCluster, node: Machine, request: Request): { result: Result; ms: number } {
+  const start = cluster.agenda.now;
   const ends: { result: Result; ms: number }[] = [];
-  node.execute(request, (result) => ends.push({ result, ms: site.agenda.now - start }));
-  while (ends[0] === undefined) site.runFor(10);
+  node.execute(request, (result) => ends.push({ result, ms: cluster.agenda.now - start }));
+  while (ends[0] === undefined) cluster.runFor(10);
   return ends[0];
 }
 
 for (const distance of [120, 380])
   test(`scripts don't starve at ${distance} ms from the leader`, (t) => {
-    const { site, nodes } = cluster(20, distance, distance);
-    const term = site.leader.core.stats.term;
+    const { cluster, nodes } = apart(20, distance, distance);
+    const term = cluster.leader.core.stats.term;
     const adds: Call = (done) => nodes[0].execute(ADD, done);
-    t.deepEqual(repeat(site, 7_000, [adds, scripts(site, nodes[2])]), ['counted', 'done']);
-    t.is(site.leader.core.stats.term, term, 'no writer takes over while it waits for a reservation');
+    t.deepEqual(repeat(cluster, 7_000, [adds, scripts(cluster, nodes[2])]), ['counted', 'done']);
+    t.is(cluster.leader.core.stats.term, term, 'no writer takes over while it waits for a reservation');
   });
 
 for (const layout of [
@@ -123,15 +123,15 @@ for (const layout of [
   [380, 380, 380],
 ] as [number, number, number][]) {
   test(`no request for a hot counter times out with round trips of ${layout.join(', ')} ms`, (t) => {
-    const { site, nodes } = cluster(...layout);
-    const { term } = site.leader.core.stats;
+    const { cluster, nodes } = apart(...layout);
+    const { term } = cluster.leader.core.stats;
     const adds = clients(nodes, 100, (id) => keyed('hot', int64Add(1n), keyOf(id)));
-    t.deepEqual(repeat(site, 4_000, adds), ['applied']);
+    t.deepEqual(repeat(cluster, 4_000, adds), ['applied']);
     const both = clients(nodes, 30, (id) => all(id, part('user', 1n), part('team', 1n)));
-    t.deepEqual(repeat(site, 6_000, both), ['all']);
-    const scripted = nodes.flatMap((node) => Array(2).fill(scripts(site, node)));
-    t.deepEqual(repeat(site, 8_000, [...scripted, ...clients(nodes, 3, () => ADD)]), ['counted', 'done']);
-    t.is(site.leader.core.stats.term, term);
+    t.deepEqual(repeat(cluster, 6_000, both), ['all']);
+    const scripted = nodes.flatMap((node) => Array(2).fill(scripts(cluster, node)));
+    t.deepEqual(repeat(cluster, 8_000, [...scripted, ...clients(nodes, 3, () => ADD)]), ['counted', 'done']);
+    t.is(cluster.leader.core.stats.term, term);
     t.deepEqual(
       nodes.map(({ core }) => core.stats.recovered),
       [0, 0, 0],
@@ -141,66 +141,66 @@ for (const layout of [
 }
 
 test('a flood of keyed writes to one counter is shed, and exactly the rest is counted', (t) => {
-  const { site, nodes } = cluster(200, 100, 150);
+  const { cluster, nodes } = apart(200, 100, 150);
   const metrics = new ProtocolMetrics();
   const { changes } = metrics;
   for (let ms = 0; ms < 4_000; ms += 1) {
     for (const { node, execute } of nodes)
       metered(execute, metrics)(keyed('flooded', int64Add(1n), keyOf(`${node} ${ms}`)), () => {});
-    site.runFor(1);
+    cluster.runFor(1);
   }
-  site.runFor(5_000);
+  cluster.runFor(5_000);
   t.like(changes, { unknown: 0, 'not-counted': metrics.shed });
   t.true(changes.counted > 3_000 && metrics.shed > 0, JSON.stringify(changes));
-  const { result } = timed(site, nodes[0], { ...READ, counter: 'flooded' });
+  const { result } = timed(cluster, nodes[0], { ...READ, counter: 'flooded' });
   t.like(result, { state: { total: BigInt(changes.counted) } });
 });
 
 test('recovery gives a distant coordinator the time for both of its rounds', (t) => {
-  const { site, nodes } = cluster(200, 200, 200);
-  const { leader } = site;
+  const { cluster, nodes } = apart(200, 200, 200);
+  const { leader } = cluster;
   const coordinator = nodes.find((node) => node !== leader) as Machine;
   coordinator.execute(all('key', part('user', 1n), part('team', 1n)), () => {});
-  site.runFor(200);
+  cluster.runFor(200);
   coordinator.crash();
-  site.runFor(6_000);
+  cluster.runFor(6_000);
   t.is(leader.core.stats.recovered, 0);
-  site.runFor(3_000);
+  cluster.runFor(3_000);
   t.is(leader.core.stats.recovered, 1);
 });
 
 test('a write times out after a second among nodes that are up to 50 ms apart', (t) => {
-  const { site, nodes } = cluster(50, 50, 50);
+  const { cluster, nodes } = apart(50, 50, 50);
   for (const { host } of nodes.slice(1)) host.pause(true);
-  const { result, ms } = timed(site, nodes[0], keyed('hot', int64Add(1n), keyOf('key')));
+  const { result, ms } = timed(cluster, nodes[0], keyed('hot', int64Add(1n), keyOf('key')));
   t.is(result.type, 'unknown');
   t.true(ms >= 980 && ms <= 1_020, `${ms} ms`);
 });
 
 test('a distant link survives the pause in which TCP retransmits a packet twice', (t) => {
-  const { site, nodes } = cluster(200, 100, 150);
+  const { cluster, nodes } = apart(200, 100, 150);
   const [a, b] = nodes;
-  site.wire(a, b).latency += 800;
-  site.runFor(150);
-  site.wire(a, b).latency -= 800;
+  cluster.wire(a, b).latency += 800;
+  cluster.runFor(150);
+  cluster.wire(a, b).latency -= 800;
   for (let ms = 0; ms < 2_000; ms += 10) {
-    site.runFor(10);
+    cluster.runFor(10);
     if (!b.linked.has(a.node)) return t.fail(`the link is down after ${ms} ms`);
   }
   t.pass();
 });
 
 test('a read waits for the farthest node, unless it needs only a majority', (t) => {
-  const { site, nodes } = cluster(2, 300, 300);
+  const { cluster, nodes } = apart(2, 300, 300);
   const unresponsive = (result: Result) => (result.type === 'read' ? result.unresponsive : result.type);
-  const patient = timed(site, nodes[0], READ);
+  const patient = timed(cluster, nodes[0], READ);
   t.deepEqual(unresponsive(patient.result), []);
   t.true(patient.ms >= 300, `${patient.ms} ms`);
   // Neither a round in flight nor a read that arrives at the same time may hold it up.
   nodes[0].execute(READ, () => {});
-  site.runFor(10);
+  cluster.runFor(10);
   nodes[0].execute(READ, () => {});
-  const eager = timed(site, nodes[0], { ...READ, isEager: true });
+  const eager = timed(cluster, nodes[0], { ...READ, isEager: true });
   t.deepEqual(
     unresponsive(eager.result),
     [],
@@ -208,12 +208,12 @@ test('a read waits for the farthest node, unless it needs only a majority', (t) 
   );
   t.true(eager.ms < 10, `${eager.ms} ms`);
   nodes[2].crash();
-  site.runFor(3_000);
-  t.deepEqual(unresponsive(timed(site, nodes[0], { ...READ, isEager: true }).result), [nodes[2].node]);
+  cluster.runFor(3_000);
+  t.deepEqual(unresponsive(timed(cluster, nodes[0], { ...READ, isEager: true }).result), [nodes[2].node]);
 });
 
 test('each node reports the round trip to its farthest peer in milliseconds', (t) => {
-  const { nodes } = cluster(202, 102, 152);
+  const { nodes } = apart(202, 102, 152);
   t.deepEqual(
     nodes.map(({ core }) => core.farthest),
     [200, 200, 150],

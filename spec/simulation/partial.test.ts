@@ -1,8 +1,8 @@
 import test from 'ava';
 import { seeds } from '../extent.ts';
 import { FAULTS } from './counter/partial/faults.ts';
+import { MeshCluster } from './counter/partial/mesh-cluster.ts';
 import { PARTIAL } from './counter/partial/run.ts';
-import { Site } from './counter/partial/site.ts';
 
 const SEEDS = seeds(Object.keys(FAULTS).length * 4, Object.keys(FAULTS).length * 60);
 
@@ -42,13 +42,13 @@ test('no link is bypassed when all of them slow down at once', (t) => {
 });
 
 test('an idle node in a cluster of 21 receives little traffic', (t) => {
-  const site = new Site(1, 21);
-  site.machines[0]?.execute({ type: 'sum', counter: 'first', amount: 1n }, () => {});
+  const cluster = new MeshCluster(1, 21);
+  cluster.machines[0]?.execute({ type: 'sum', counter: 'first', amount: 1n }, () => {});
   // Probes are padded for eight more seconds.
-  site.runFor(10_000);
-  for (const machine of site.machines) machine.receivedBytes = 0;
-  site.runFor(6_000);
-  const perSecond = site.machines.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0) / 21 / 6;
+  cluster.runFor(10_000);
+  for (const machine of cluster.machines) machine.receivedBytes = 0;
+  cluster.runFor(6_000);
+  const perSecond = cluster.machines.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0) / 21 / 6;
   t.log(`${Math.round(perSecond)} bytes per node and second`);
   t.true(perSecond <= 3 * 750);
 });

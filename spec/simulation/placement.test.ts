@@ -1,8 +1,8 @@
 import test from 'ava';
 import type { MoveResult } from '../../src/consensus/sync/placement.ts';
 import { seeds } from '../extent.ts';
+import { type Machine, MeshCluster } from './counter/partial/mesh-cluster.ts';
 import { PLACEMENT, SCENARIOS } from './counter/partial/placement.ts';
-import { type Machine, Site } from './counter/partial/site.ts';
 import { loadSimulation } from './table.ts';
 
 const SEEDS = {
@@ -25,35 +25,35 @@ test('a distant leader hands over in time even if two better nodes take turns at
 });
 
 /** Three nodes that have been written to, and the one of them that has a priority. */
-function prioritized(): { site: Site; preferred: Machine } {
-  const site = new Site(1, 3);
-  const preferred = site.machines[2] as Machine;
+function prioritized(): { cluster: MeshCluster; preferred: Machine } {
+  const cluster = new MeshCluster(1, 3);
+  const preferred = cluster.machines[2] as Machine;
   preferred.crash();
   preferred.priority = 1;
   preferred.start();
   preferred.execute({ type: 'sum', counter: 'first', amount: 1n }, () => {});
-  site.runFor(8_000);
-  return { site, preferred };
+  cluster.runFor(8_000);
+  return { cluster, preferred };
 }
 
 test('membership changes do not count against the node with the priority', (t) => {
-  const { site, preferred } = prioritized();
-  const voters = site.machines.map(({ node }) => ({ address: node, id: node }));
+  const { cluster, preferred } = prioritized();
+  const voters = cluster.machines.map(({ node }) => ({ address: node, id: node }));
   for (let change = 1; change <= 3; change += 1) {
     preferred.core.propose({ voters, drained: [] });
-    site.runFor(2_000);
-    t.not(site.leader.node, preferred.node);
-    site.runFor(3_000);
-    t.is(site.leader.node, preferred.node, `after ${change} changes`);
+    cluster.runFor(2_000);
+    t.not(cluster.leader.node, preferred.node);
+    cluster.runFor(3_000);
+    t.is(cluster.leader.node, preferred.node, `after ${change} changes`);
   }
 });
 
 test('a repeated move shares the result of the one in progress, and another one is rejected', (t) => {
-  const { site, preferred } = prioritized();
+  const { cluster, preferred } = prioritized();
   const results: MoveResult[] = [];
   for (const index of [0, 0, 1])
-    preferred.core.moveLeader((site.machines[index] as Machine).node, (result) => results.push(result));
-  site.runFor(1_000);
+    preferred.core.moveLeader((cluster.machines[index] as Machine).node, (result) => results.push(result));
+  cluster.runFor(1_000);
   t.deepEqual(results, ['busy', 'moved', 'moved']);
 });
 

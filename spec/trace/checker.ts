@@ -17,7 +17,7 @@ import { readerRules } from './rules/reader.ts';
 import type { NodeRules, Rules } from './rules/rule.ts';
 import { termRules } from './rules/terms.ts';
 import { Runs } from './runs.ts';
-import type { CounterSpec, Site } from './state.ts';
+import type { CounterSpec, Replica } from './state.ts';
 import { RuleViolation } from './violation.ts';
 
 const NODE_RULES: NodeRules<NodeEvent['event']> = {
@@ -130,9 +130,9 @@ export class Checker {
     else if (isAboutNode(line)) applyNodeRule(cluster, cluster.node(line.node), line);
     else if (isAboutCounter(line)) {
       epochs.confirm(line.node);
-      const site = cluster.counter(line.counter).site(line.node);
-      checkRoundCompletes(site.account, line);
-      applyRule(site.spec, site, line);
+      const replica = cluster.counter(line.counter).replica(line.node);
+      checkRoundCompletes(replica.account, line);
+      applyRule(replica.spec, replica, line);
     }
   }
 
@@ -160,14 +160,14 @@ export class Checker {
 
 function applyRule<E extends CounterEvent['event']>(
   spec: CounterSpec,
-  site: Site,
+  replica: Replica,
   line: Extract<CounterLine, { readonly event: E }>,
 ): void {
   const rules: Rules<E> = RULES;
-  rules[line.event as E](spec, site, line);
+  rules[line.event as E](spec, replica, line);
   for (const accounts of ACCOUNTS) {
     const checks: Partial<Rules<E>> = accounts;
-    checks[line.event as E]?.(spec, site, line);
+    checks[line.event as E]?.(spec, replica, line);
   }
 }
 
@@ -194,10 +194,10 @@ function nodeWords({ id, memory, disk }: NodeSpec): string {
 
 function counterWords(spec: CounterSpec | undefined): string[] {
   if (spec === undefined) return [];
-  const { chosen, sites } = spec;
+  const { chosen, replicas } = spec;
   return [
     `highest chosen: ${chosen === null ? 'none' : `${chosen.name}#${chosen.digest} = ${chosen.state?.total ?? '?'}`}`,
-    ...[...sites.values()].map(
+    ...[...replicas.values()].map(
       ({ node, memory, disk }) => `${node} in memory: ${registerWords(memory)}; on disk: ${wordsOf(disk)}`,
     ),
   ];

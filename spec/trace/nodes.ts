@@ -9,7 +9,7 @@ import type { BatchNumber } from '../../src/consensus/register/state.ts';
 import { INITIAL_SHARED_STATE } from '../../src/consensus/store/store.ts';
 import { Epochs } from './epochs.ts';
 import type { Stamped } from './names.ts';
-import { CounterSpec, type Disk, type Site } from './state.ts';
+import { CounterSpec, type Disk, type Replica } from './state.ts';
 
 export interface Shared {
   readonly standing: Ballot | null;
@@ -34,13 +34,13 @@ export interface Term {
 }
 
 /** The rows that have changed, each with its previous value, which a crash would bring back. */
-export type RowChanges = Map<Site, Map<string, Stamped | undefined>>;
+export type RowChanges = Map<Replica, Map<string, Stamped | undefined>>;
 
 /** A write that was handed to the store. */
 export interface Flush {
   readonly position: number;
   readonly shared: Shared;
-  readonly disks: ReadonlyMap<Site, Disk>;
+  readonly disks: ReadonlyMap<Replica, Disk>;
   readonly rows: RowChanges;
 }
 
@@ -53,19 +53,19 @@ const INITIAL: Shared = {
 
 export class NodeSpec {
   readonly id: NodeId;
-  readonly sites = new Map<CounterSpec, Site>();
+  readonly replicas = new Map<CounterSpec, Replica>();
   memory = INITIAL;
   disk = INITIAL;
   /** The registers that have changed since the last write began. */
-  readonly dirty = new Set<Site>();
+  readonly dirty = new Set<Replica>();
   /** The counters of the next write. */
-  staged = new Map<Site, Disk>();
+  staged = new Map<Replica, Disk>();
   /** The rows that have changed since the last write began, and the counters whose rows aren't part of the next one yet. */
   changedRows: RowChanges = new Map();
-  readonly dirtyRows = new Set<Site>();
+  readonly dirtyRows = new Set<Replica>();
   flush: Flush | null = null;
   /** The counters that have pending increments on disk. */
-  readonly pending = new Set<Site>();
+  readonly pending = new Set<Replica>();
   /**
    * The counters that may have a chosen vote above this node's effective one, or an entry above its commit point. Only they
    * can invalidate a commit point.

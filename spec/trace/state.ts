@@ -98,7 +98,7 @@ const UNWRITTEN: Content = { state: zero, applied: new Map(), source: null };
 const UNKNOWN: Content = { state: null, applied: null, source: null };
 
 /** One node's state for the counter. */
-export class Site {
+export class Replica {
   readonly spec: CounterSpec;
   readonly host: NodeSpec;
   memory: Register = NO_RECORD;
@@ -153,7 +153,7 @@ function effectiveOf(chosen: Voted | null, commitPoint: VoteId | null): Voted | 
 export class CounterSpec {
   readonly cluster: ClusterSpec;
   readonly name: string;
-  readonly sites = new Map<NodeId, Site>();
+  readonly replicas = new Map<NodeId, Replica>();
   readonly proposals = new Map<string, Proposal>();
   readonly entries = new ChosenEntries();
   /** The highest chosen vote. */
@@ -177,13 +177,13 @@ export class CounterSpec {
     return highestVote([...this.#chosenIn].map(([its, vote]) => (its < epoch ? vote : null)));
   }
 
-  site(node: NodeId): Site {
-    const known = this.sites.get(node);
+  replica(node: NodeId): Replica {
+    const known = this.replicas.get(node);
     if (known !== undefined) return known;
-    const site = new Site(this, this.cluster.node(node));
-    this.sites.set(node, site);
-    site.host.sites.set(this, site);
-    return site;
+    const replica = new Replica(this, this.cluster.node(node));
+    this.replicas.set(node, replica);
+    replica.host.replicas.set(this, replica);
+    return replica;
   }
 
   /** Null if the proposal has been evicted. */
@@ -233,9 +233,10 @@ export class CounterSpec {
 
   /** The commit point invariant. Call it when the node's effective chosen vote changes, or a lower vote gets chosen. */
   checkCommitPoint(node: NodeSpec): void {
-    const effective = effectiveOf(this.sites.get(node.id)?.memory.chosen ?? null, node.memory.commitPoint);
+    const effective = effectiveOf(this.replicas.get(node.id)?.memory.chosen ?? null, node.memory.commitPoint);
     this.chosenContent(effective, 'the commit point invariant holds');
-    const hasAllRows = this.entries.isEmpty || this.site(node.id).rows.checkUpTo(node.memory, this.entries);
+    const hasAllRows =
+      this.entries.isEmpty || this.replica(node.id).rows.checkUpTo(node.memory, this.entries);
     if (hasAllRows && compareVotes(effective, this.chosen) >= 0) node.behind.delete(this);
     else node.behind.add(this);
   }
@@ -255,7 +256,7 @@ export class CounterSpec {
     this.cluster.chosen += 1;
     this.entries.chosen(proposal);
     for (const { origin, number, verdicts, isSkipped } of proposal.state?.batches ?? []) {
-      const seal = isSkipped ? undefined : this.site(origin).operationSeals.find(number);
+      const seal = isSkipped ? undefined : this.replica(origin).operationSeals.find(number);
       if (seal === undefined || seal.verdicts !== '') continue;
       seal.verdicts = verdicts;
       seal.decided = seal.batch.operations.length + decodeVerdicts(verdicts).length;

@@ -39,23 +39,24 @@ export async function testBilling(apps: Readonly<Record<string, App>>): Promise<
   const nodes = cluster.nodes.map(({ url }) => url);
   for (const [name, app] of Object.entries(apps)) {
     test.serial(`${name} checks and bills by the table`, async (t) => {
-      const site = await Site.start(t, app, nodes, 'default');
+      const running = await RunningApp.start(t, app, nodes, 'default');
       for (const row of ROWS)
         for (const one of row.cases)
-          if (one.needs === undefined || app.features.includes(one.needs)) await checkCase(t, site, row, one);
-      await checkRedirects(t, site);
-      await checkDeploy(t, site, app);
+          if (one.needs === undefined || app.features.includes(one.needs))
+            await checkCase(t, running, row, one);
+      await checkRedirects(t, running);
+      await checkDeploy(t, running, app);
     });
     test.serial(`${name} lets the application decide what is billable`, async (t) => {
-      const site = await Site.start(t, app, nodes, 'misses');
+      const running = await RunningApp.start(t, app, nodes, 'misses');
       for (const [status, headers, billed] of [
         [404, { 'Bill-Misses': 'yes' }, 1n],
         [404, {}, 0n],
         [200, { 'Bill-Misses': 'yes' }, 0n],
       ] as const) {
         const customer = newCustomer('open');
-        t.is((await site.send(customer, { path: `/status/${status}`, headers }).head).status, status);
-        t.is(await site.billed(customer), billed, `${status} with ${JSON.stringify(headers)}`);
+        t.is((await running.send(customer, { path: `/status/${status}`, headers }).head).status, status);
+        t.is(await running.billed(customer), billed, `${status} with ${JSON.stringify(headers)}`);
       }
     });
   }
@@ -65,23 +66,23 @@ export async function testBilling(apps: Readonly<Record<string, App>>): Promise<
 let customers = 0;
 const newCustomer = (prefix: 'open' | 'shut') => `${prefix}:${++customers}`;
 
-async function checkCase(t: ExecutionContext, site: Site, row: Row, one: Case): Promise<void> {
+async function checkCase(t: ExecutionContext, running: RunningApp, row: Row, one: Case): Promise<void> {
   const what = `${row.title}: ${one.path}`;
   const customer = newCustomer('open');
-  const arrival = one.gate && site.arrivalOf(customer);
-  const { head, hangUp } = site.send(customer, one);
+  const arrival = one.gate && running.arrivalOf(customer);
+  const { head, hangUp } = running.send(customer, one);
   const gate = await arrival;
   if (one.gate === 'hang up') hangUp();
   const { status } = await head;
   gate?.end();
   if (one.status !== undefined) t.true([one.status].flat().includes(status), `${what} got ${status}`);
   // The connection is still open, so a stream must be billed before it ends.
-  t.is(await site.billed(customer), row.isBilled ? 1n : 0n, what);
+  t.is(await running.billed(customer), row.isBilled ? 1n : 0n, what);
   hangUp();
 
   // On a busy machine, the outer timeout can end the check itself.
   if (one.needs === 'timeout') return;
-  const shut = site.send(newCustomer('shut'), one);
+  const shut = running.send(newCustomer('shut'), one);
   // Without its extension for responses, ASGI can refuse a handshake only with 403.
   const expected = !row.isChecked ? [one.status] : one.path === '/socket' ? [429, 403] : [429];
   const got = (await shut.head).status;
@@ -89,24 +90,24 @@ async function checkCase(t: ExecutionContext, site: Site, row: Row, one: Case): 
   shut.hangUp();
 }
 
-async function checkRedirects(t: ExecutionContext, site: Site): Promise<void> {
+async function checkRedirects(t: ExecutionContext, running: RunningApp): Promise<void> {
   const customer = newCustomer('open');
   for (let call = 0; call < 5; call += 1) {
-    const { location = '' } = await site.send(customer, { path: '/items' }).head;
+    const { location = '' } = await running.send(customer, { path: '/items' }).head;
     t.regex(location, /\/items\/$/);
-    t.is((await site.send(customer, { path: '/items/' }).head).status, 200);
+    t.is((await running.send(customer, { path: '/items/' }).head).status, 200);
   }
-  t.is(await site.billed(customer), 5n, 'five calls that are each redirected once');
+  t.is(await running.billed(customer), 5n, 'five calls that are each redirected once');
 }
 
 /** The signal follows the last status at once, so that commit may not have left yet. */
-async function checkDeploy(t: ExecutionContext, site: Site, { features }: App): Promise<void> {
+async function checkDeploy(t: ExecutionContext, running: RunningApp, { features }: App): Promise<void> {
   const customer = newCustomer('open');
   const answered = features.includes('background') ? '/background' : '/status/200';
   for (const path of [answered, answered, answered, '/stream'])
-    t.is((await site.send(customer, { path }).head).status, 200);
-  site.signal('SIGTERM');
-  t.is(await site.billed(customer), 4n, 'three answered calls and an open stream, through SIGTERM');
+    t.is((await running.send(customer, { path }).head).status, 200);
+  running.signal('SIGTERM');
+  t.is(await running.billed(customer), 4n, 'three answered calls and an open stream, through SIGTERM');
 }
 
 interface Head {
@@ -116,7 +117,7 @@ interface Head {
 }
 
 /** A running application, and the gate at which its handlers wait. */
-class Site {
+class RunningApp {
   readonly #t: ExecutionContext;
   readonly #port: number;
   readonly #quorate: Quorate;
@@ -132,8 +133,8 @@ class Site {
 
   static async start(t: ExecutionContext, app: App, nodes: readonly string[], billable: string) {
     const [port = 0] = await freePorts(1);
-    const site = new Site(t, port, nodes);
-    await once(site.#gate.listen(0, '127.0.0.1'), 'listening');
+    const running = new RunningApp(t, port, nodes);
+    await once(running.#gate.listen(0, '127.0.0.1'), 'listening');
     const env = {
       ...process.env,
       ...app.env,
@@ -143,22 +144,22 @@ class Site {
     };
     const cwd = join(import.meta.dirname, '../../..');
     const child = spawn('sh', ['-c', app.command], { cwd, env, detached: true });
-    site.#pid = child.pid as number;
+    running.#pid = child.pid as number;
     let [output, hasClosed] = ['', false];
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk));
     const closed = once(child, 'close').then(() => (hasClosed = true));
     t.teardown(async () => {
       if (!t.passed) t.log(output);
-      site.#gate.close().closeAllConnections();
+      running.#gate.close().closeAllConnections();
       // Its workers keep the output open, so the group exists until that closes.
-      if (!hasClosed) killGroup(site.#pid);
+      if (!hasClosed) killGroup(running.#pid);
       await closed;
     });
     await eventually('the application serves requests', async () => {
       if (hasClosed) throw new Error(`the application has exited: ${output}`);
-      return (await site.send(newCustomer('open'), { path: '/status/200' }).head).status === 200 || null;
+      return (await running.send(newCustomer('open'), { path: '/status/200' }).head).status === 200 || null;
     });
-    return site;
+    return running;
   }
 
   signal(signal: NodeJS.Signals): void {

@@ -1,6 +1,6 @@
 /** The process that runs one scenario on a cluster of its own, and sends the rows to its parent. */
 import { cleanUpOnInterrupt, keep } from '../command.ts';
-import { Site } from '../site.ts';
+import { Deployment } from '../deployment.ts';
 import { type Layout, NODES, roundTrip } from './layout.ts';
 import { REDIS_PORT, type Row, SCENARIOS, type Scenario } from './scenarios.ts';
 
@@ -17,23 +17,25 @@ const { name, layout, seconds, tarball, keepsLogs }: Job = JSON.parse(process.ar
 cleanUpOnInterrupt();
 process.once('disconnect', () => process.exit());
 
-const site = await Site.create(tarball, NODES.length, {
+const deployment = await Deployment.create(tarball, NODES.length, {
   isTraced: false,
   env: { QUORATE_REDIS: `0.0.0.0:${REDIS_PORT}` },
 });
 let rows: Row[] | null = null;
 try {
-  await site.network.delay({ roundTrip: (a, b) => roundTrip(layout, a, b) });
-  await Promise.all(site.instances.map((node) => node.start()));
+  await deployment.network.delay({ roundTrip: (a, b) => roundTrip(layout, a, b) });
+  await Promise.all(deployment.instances.map((node) => node.start()));
   const started = performance.now();
-  await Promise.all(site.instances.map((node) => node.configure(site.instances.map(({ node }) => node))));
-  await Promise.all(site.instances.map((node) => node.ready()));
-  rows = await (SCENARIOS[name] as Scenario).run({ site, layout, seconds, started });
+  await Promise.all(
+    deployment.instances.map((node) => node.configure(deployment.instances.map(({ node }) => node))),
+  );
+  await Promise.all(deployment.instances.map((node) => node.ready()));
+  rows = await (SCENARIOS[name] as Scenario).run({ deployment, layout, seconds, started });
 } finally {
   if (keepsLogs || !rows?.every(({ isPassed }) => isPassed)) {
-    const logs = await Promise.all(site.instances.map((node) => site.log(node)));
+    const logs = await Promise.all(deployment.instances.map((node) => deployment.log(node)));
     console.error(`logs of ${layout.join(', ')}: ${await keep(logs)}`);
   }
-  await site.remove();
+  await deployment.remove();
 }
 process.send?.(rows, () => process.exit());

@@ -2,11 +2,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { Quorate } from '../../../clients/js/src/quorate.ts';
 import { metricsAt } from '../../../testbed/cluster/metrics.ts';
+import type { Deployment } from '../deployment.ts';
 import type { Instance } from '../instance.ts';
 import { waits } from '../measures.ts';
 import { Traffic } from '../partial/traffic.ts';
 import { rolesIn } from '../partial/trial.ts';
-import type { Site } from '../site.ts';
 import { Clients, type Sample, type Send } from './clients.ts';
 import { bestLeaders, type Layout, minimums, roundTrip } from './layout.ts';
 
@@ -19,7 +19,7 @@ const LIGHT_PAUSE_MS = 20;
 export const REDIS_PORT = 6379;
 
 interface Scene {
-  readonly site: Site;
+  readonly deployment: Deployment;
   readonly layout: Layout;
   readonly seconds: number;
   /** When the nodes were given their configuration. */
@@ -76,8 +76,8 @@ async function measure(clients: Clients, ms: number): Promise<Sample[]> {
   return clients.stop();
 }
 
-function settle({ site, started }: Scene): Promise<unknown> {
-  return measure(new Clients(site.instances, 3, 100, add), started + SETTLE_MS - performance.now());
+function settle({ deployment, started }: Scene): Promise<unknown> {
+  return measure(new Clients(deployment.instances, 3, 100, add), started + SETTLE_MS - performance.now());
 }
 
 function medians(nodes: readonly Instance[], samples: readonly Sample[]): number[] {
@@ -94,13 +94,13 @@ function failures(samples: readonly Pick<Sample, 'status'>[]): string {
 }
 
 async function latency(scene: Scene): Promise<Row[]> {
-  const { site, layout, seconds } = scene;
+  const { deployment, layout, seconds } = scene;
   await settle(scene);
-  const samples = await measure(new Clients(site.instances, 3, LIGHT_PAUSE_MS, add), seconds * 1_000);
-  const { id } = (await rolesIn(site)).leader;
+  const samples = await measure(new Clients(deployment.instances, 3, LIGHT_PAUSE_MS, add), seconds * 1_000);
+  const { id } = (await rolesIn(deployment)).leader;
   const best = bestLeaders(layout);
   const least = minimums(layout, best.includes(id) ? id : (best[0] as number));
-  const measured = medians(site.instances, samples);
+  const measured = medians(deployment.instances, samples);
   const failed = failures(samples);
   const isFast = measured.every((ms, index) => ms <= (least[index] as number) + LATENCY_MARGIN_MS);
   const cells = [id, measured.map(Math.round).join(' / '), least.join(' / '), failed];
@@ -108,15 +108,15 @@ async function latency(scene: Scene): Promise<Row[]> {
 }
 
 async function jitter(scene: Scene): Promise<Row[]> {
-  const { site, layout, seconds } = scene;
+  const { deployment, layout, seconds } = scene;
   const term = async () => {
-    const metrics = await Promise.all(site.instances.map(({ url }) => metricsAt(url)));
+    const metrics = await Promise.all(deployment.instances.map(({ url }) => metricsAt(url)));
     return Math.max(...metrics.map((metric) => metric('quorate_term') ?? Number.NaN));
   };
   await settle(scene);
   const before = await term();
-  await site.network.delay({ roundTrip: (a, b) => roundTrip(layout, a, b), jitter: 0.5, loss: 0.01 });
-  const traffic = new Traffic(site.instances, 'jitter', JITTER_REQUESTS_PER_SECOND);
+  await deployment.network.delay({ roundTrip: (a, b) => roundTrip(layout, a, b), jitter: 0.5, loss: 0.01 });
+  const traffic = new Traffic(deployment.instances, 'jitter', JITTER_REQUESTS_PER_SECOND);
   await pause(seconds * 1_000);
   const violations = await traffic.audit();
   const newTerms = (await term()) - before;
@@ -129,15 +129,15 @@ async function jitter(scene: Scene): Promise<Row[]> {
 
 /** A write's delay is what it takes beyond its node's median before the first restart. */
 async function restart(scene: Scene): Promise<Row[]> {
-  const { site, layout, seconds } = scene;
+  const { deployment, layout, seconds } = scene;
   const limit = 3 * Math.max(...layout) + RESTART_MARGIN_MS;
   await settle(scene);
-  const calm = await measure(new Clients(site.instances, 3, LIGHT_PAUSE_MS, add), 2_000);
-  const usual = medians(site.instances, calm);
+  const calm = await measure(new Clients(deployment.instances, 3, LIGHT_PAUSE_MS, add), 2_000);
+  const usual = medians(deployment.instances, calm);
   const rows: Row[] = [];
-  for (const node of site.instances) {
-    const { leader } = await rolesIn(site);
-    const others = site.instances.filter((other) => other !== node);
+  for (const node of deployment.instances) {
+    const { leader } = await rolesIn(deployment);
+    const others = deployment.instances.filter((other) => other !== node);
     const clients = new Clients(others, 8, LIGHT_PAUSE_MS, (http, ids) =>
       ids.client < 4
         ? add(http, ids)
@@ -165,9 +165,9 @@ const SCRIPT = "return redis.call('SET', KEYS[1], (redis.call('GET', KEYS[1]) or
 
 /** A script that fails counts as a 503. */
 async function contention(scene: Scene): Promise<Row[]> {
-  const { site, seconds } = scene;
-  const nodes = site.instances;
-  const redis = nodes.map(({ id }) => new Redis(REDIS_PORT, site.network.address(id)));
+  const { deployment, seconds } = scene;
+  const nodes = deployment.instances;
+  const redis = nodes.map(({ id }) => new Redis(REDIS_PORT, deployment.network.address(id)));
   const keyed: Send = (http, { request }) =>
     http.post('/counter/hot', '1', `Idempotency-Key: ${request}\r\n`);
   const both: Send = (http, { request }) =>
@@ -197,14 +197,14 @@ async function contention(scene: Scene): Promise<Row[]> {
 }
 
 /** Our client with its default options, next to `home`. Its requests are delayed, but its handshakes are not. */
-function clientNear(home: Instance, { site, layout }: Scene): Quorate {
+function clientNear(home: Instance, { deployment, layout }: Scene): Quorate {
   const delayed: typeof fetch = async (url, request) => {
-    const { id } = site.instances.find((node) => String(url).startsWith(node.url)) as Instance;
+    const { id } = deployment.instances.find((node) => String(url).startsWith(node.url)) as Instance;
     const travel = () => id === home.id || pause(roundTrip(layout, home.id, id) / 2);
     await travel();
     return fetch(url, request).finally(travel);
   };
-  return new Quorate({ nodes: site.instances.map(({ url }) => url), fetch: delayed });
+  return new Quorate({ nodes: deployment.instances.map(({ url }) => url), fetch: delayed });
 }
 
 /** Each call adds 1 to the counter that it is given. */
@@ -232,13 +232,13 @@ const CLIENT_LOADS: readonly {
 
 /** Runs each load on a healthy cluster, and again with the leader killed halfway. */
 async function client(scene: Scene): Promise<Row[]> {
-  const { site, seconds } = scene;
-  const clients = site.instances.map((home) => clientNear(home, scene));
+  const { deployment, seconds } = scene;
+  const clients = deployment.instances.map((home) => clientNear(home, scene));
   const rows: Row[] = [];
   await settle(scene);
   for (const isKilled of [false, true]) {
     for (const { name, callers, isShared, call } of CLIENT_LOADS) {
-      const { leader } = await rolesIn(site);
+      const { leader } = await rolesIn(deployment);
       const until = performance.now() + seconds * 1_000;
       const problems = new Set<string>();
       const totals = new Map<string, bigint>();

@@ -1,7 +1,7 @@
 /** Compares the bytes of the same catch-up over a wide link and a narrow one. */
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Deployment } from '../deployment.ts';
 import type { Instance } from '../instance.ts';
-import type { Site } from '../site.ts';
 import { rolesIn } from './trial.ts';
 
 /** A catch-up of this many counters takes about 2.7 MB. */
@@ -22,16 +22,18 @@ interface Transfer {
   readonly seconds: number | null;
 }
 
-export async function compareCatchUps(site: Site): Promise<{ isPassed: boolean; summary: string }> {
+export async function compareCatchUps(
+  deployment: Deployment,
+): Promise<{ isPassed: boolean; summary: string }> {
   const {
     leader,
     followers: [follower],
-  } = await rolesIn(site);
+  } = await rolesIn(deployment);
   await fallBehind(follower, leader);
-  const wide = await catchUp(site, follower, COUNTERS);
+  const wide = await catchUp(deployment, follower, COUNTERS);
   await fallBehind(follower, leader);
-  await site.network.throttleIngress(follower.id, NARROW_KBITS);
-  const narrow = await catchUp(site, follower, 2 * COUNTERS);
+  await deployment.network.throttleIngress(follower.id, NARROW_KBITS);
+  const narrow = await catchUp(deployment, follower, 2 * COUNTERS);
   const ratio = narrow.bytes / wide.bytes;
   return {
     isPassed: wide.seconds !== null && narrow.seconds !== null && ratio <= MAX_RATIO,
@@ -52,7 +54,7 @@ async function fallBehind(follower: Instance, leader: Instance): Promise<void> {
   }
 }
 
-async function catchUp({ network }: Site, node: Instance, sum: number): Promise<Transfer> {
+async function catchUp({ network }: Deployment, node: Instance, sum: number): Promise<Transfer> {
   const before = await network.receivedBytes(node.id);
   const began = performance.now();
   let seconds: number | null = null;

@@ -1,12 +1,12 @@
 /** The faults of docs/internals/testing.md, "Partial failures". */
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Deployment } from '../deployment.ts';
 import type { Instance } from '../instance.ts';
-import type { Site } from '../site.ts';
 import type { Traffic } from './traffic.ts';
 
 /** The cluster just before a fault. */
 export interface Scene {
-  readonly site: Site;
+  readonly deployment: Deployment;
   readonly traffic: Traffic;
   readonly leader: Instance;
   /** The export runs at the first of these that stays healthy, so a broken link should affect that one. */
@@ -35,9 +35,9 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'bridge',
     title: 'bridge',
-    async inject({ site, leader, followers }) {
+    async inject({ deployment, leader, followers }) {
       const hub = Math.floor(followers.length / 2);
-      await sever(site, followers.slice(0, hub), [leader, ...followers.slice(hub + 1)]);
+      await sever(deployment, followers.slice(0, hub), [leader, ...followers.slice(hub + 1)]);
       return null;
     },
   },
@@ -45,18 +45,18 @@ export const FAULTS: readonly Fault[] = [
     name: 'ring',
     title: 'ring',
     minNodes: 4,
-    async inject({ site, leader, followers: [first, second, ...rest] }) {
+    async inject({ deployment, leader, followers: [first, second, ...rest] }) {
       const ring = [leader, second, first, ...rest];
       const distant = (at: number) => [...ring, ...ring].slice(at + 2, at + ring.length - 1);
-      await Promise.all(ring.map((node, at) => site.network.cut(ids(distant(at)), [node.id], 'drop')));
+      await Promise.all(ring.map((node, at) => deployment.network.cut(ids(distant(at)), [node.id], 'drop')));
       return null;
     },
   },
   {
     name: 'one-way',
     title: 'one-way cut',
-    async inject({ site, leader, followers: [follower] }) {
-      await site.network.cut([leader.id], [follower.id], 'drop');
+    async inject({ deployment, leader, followers: [follower] }) {
+      await deployment.network.cut([leader.id], [follower.id], 'drop');
       return null;
     },
   },
@@ -64,9 +64,9 @@ export const FAULTS: readonly Fault[] = [
     name: 'star',
     title: 'star (quorum loss)',
     minNodes: 4,
-    async inject({ site, followers: [, hub] }) {
-      const leaves = ids(others(site, hub));
-      await site.network.cut(leaves, leaves, 'drop');
+    async inject({ deployment, followers: [, hub] }) {
+      const leaves = ids(others(deployment, hub));
+      await deployment.network.cut(leaves, leaves, 'drop');
       return null;
     },
   },
@@ -74,9 +74,9 @@ export const FAULTS: readonly Fault[] = [
     name: 'constrained',
     title: 'constrained election',
     expectsUnready: true,
-    async inject({ site, leader, followers: [first, hub, ...rest] }) {
-      const { network, instances } = site;
-      await sever(site, [hub], others(site, hub));
+    async inject({ deployment, leader, followers: [first, hub, ...rest] }) {
+      const { network, instances } = deployment;
+      await sever(deployment, [hub], others(deployment, hub));
       await pause(2_000);
       await network.cut(ids(instances), ids(instances), 'drop');
       const leaves = ids([first, ...rest]);
@@ -87,8 +87,8 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'throttled',
     title: 'leader sends 128 kbit/s',
-    async inject({ site, leader }) {
-      await site.network.throttleEgress(leader.id, 128);
+    async inject({ deployment, leader }) {
+      await deployment.network.throttleEgress(leader.id, 128);
       return leader;
     },
   },
@@ -104,16 +104,16 @@ export const FAULTS: readonly Fault[] = [
     name: 'mtu',
     title: 'a node loses large packets',
     expectsUnready: true,
-    async inject({ site, followers: [follower] }) {
-      await site.network.limitPacketSize(follower.id, 1_400);
+    async inject({ deployment, followers: [follower] }) {
+      await deployment.network.limitPacketSize(follower.id, 1_400);
       return follower;
     },
   },
   {
     name: 'slow-dns',
     title: 'DNS takes 1 s',
-    async inject({ site, leader, followers: [follower] }) {
-      site.nameServer.delayMs = 1_000;
+    async inject({ deployment, leader, followers: [follower] }) {
+      deployment.nameServer.delayMs = 1_000;
       await freeze(follower, 1_500);
       await freeze(leader, 1_500);
       return null;
@@ -123,7 +123,7 @@ export const FAULTS: readonly Fault[] = [
     name: 'dead-dns',
     title: 'DNS ignores a dead node',
     async inject(scene) {
-      const { instances, nameServer } = scene.site;
+      const { instances, nameServer } = scene.deployment;
       // All other nodes dial the last one, so they all look up its name.
       const [survivor, dead] = instances.slice(-2) as [Instance, Instance];
       nameServer.ignored.add(dead.node);
@@ -136,22 +136,22 @@ export const FAULTS: readonly Fault[] = [
   },
 ];
 
-export async function heal({ network, nameServer, instances }: Site): Promise<void> {
+export async function heal({ network, nameServer, instances }: Deployment): Promise<void> {
   nameServer.heal();
   await Promise.all([network.heal(), network.removeLimits()]);
   for (const node of instances) node.resume();
 }
 
 /** To its peers, the node has lost power. Unlike a killed process, it needs no new warm-up for the next fault. */
-async function powerOff({ site, traffic }: Scene, node: Instance): Promise<Instance> {
+async function powerOff({ deployment, traffic }: Scene, node: Instance): Promise<Instance> {
   await traffic.avoid(node);
   node.pause();
-  await sever(site, [node], others(site, node));
+  await sever(deployment, [node], others(deployment, node));
   return node;
 }
 
 async function sever(
-  { network }: Site,
+  { network }: Deployment,
   left: readonly Instance[],
   right: readonly Instance[],
 ): Promise<void> {
@@ -171,7 +171,7 @@ async function freeze(node: Instance, ms: number): Promise<void> {
   node.resume();
 }
 
-export function others({ instances }: Site, node: Instance | null): Instance[] {
+export function others({ instances }: Deployment, node: Instance | null): Instance[] {
   return instances.filter((other) => other !== node);
 }
 

@@ -3,7 +3,7 @@ import { Command } from 'commander';
 import { integer, named } from '../../../testbed/command-line.ts';
 import { missing } from '../../../testbed/network/network.ts';
 import { build, cleanUpOnInterrupt, keep } from '../command.ts';
-import { Site } from '../site.ts';
+import { Deployment } from '../deployment.ts';
 import { compareCatchUps } from './catch-up.ts';
 import { BASELINE, FAULTS, type Fault } from './faults.ts';
 import { Traffic } from './traffic.ts';
@@ -52,52 +52,62 @@ async function main(names: readonly string[], options: Options): Promise<void> {
     for (const { name } of skipped)
       console.log(`${name}, ${size} nodes: skipped, because it needs more nodes`);
     if (faults.length === 0 && !names.includes(BASELINE.name)) continue;
-    await withCluster(tarball, size, async (site) => {
-      verdicts.push(...(await runFaults(site, faults, options)));
+    await withCluster(tarball, size, async (deployment) => {
+      verdicts.push(...(await runFaults(deployment, faults, options)));
     });
   }
   if (verdicts.length > 0) console.log(`\n${markdown(verdicts)}\n`);
   if (!names.includes(CATCH_UP)) return;
-  await withCluster(tarball, options.nodes ?? 3, async (site) => {
-    const { isPassed, summary } = await compareCatchUps(site);
+  await withCluster(tarball, options.nodes ?? 3, async (deployment) => {
+    const { isPassed, summary } = await compareCatchUps(deployment);
     console.log(`${CATCH_UP}: ${isPassed ? 'passed' : 'FAILED'} (${summary})`);
     if (!isPassed) process.exitCode = 1;
-    if (!isPassed || options.verbose) await keepLogs(site);
+    if (!isPassed || options.verbose) await keepLogs(deployment);
   });
 }
 
-async function runFaults(site: Site, faults: readonly Fault[], options: Options): Promise<Verdict[]> {
-  const warmUp = new Traffic(site.instances, 'warm-up');
+async function runFaults(
+  deployment: Deployment,
+  faults: readonly Fault[],
+  options: Options,
+): Promise<Verdict[]> {
+  const warmUp = new Traffic(deployment.instances, 'warm-up');
   await pause(options.warmUp * 1_000);
   await warmUp.stop();
-  await recover(site.instances);
+  await recover(deployment.instances);
   const verdicts: Verdict[] = [];
   for (const [index, fault] of [BASELINE, ...faults].entries()) {
-    const trial = await runTrial(site, fault, options.seconds, `${index}-${fault.name}`);
+    const trial = await runTrial(deployment, fault, options.seconds, `${index}-${fault.name}`);
     const verdict = judge(trial, verdicts[0] ?? trial);
     verdicts.push(verdict);
     console.log(headline(verdict));
     if (verdict.problems.length > 0) process.exitCode = 1;
     else if (!options.verbose) continue;
     console.log(diagnosis(trial));
-    await keepLogs(site);
+    await keepLogs(deployment);
   }
   return verdicts;
 }
 
-async function withCluster(tarball: string, size: number, use: (site: Site) => Promise<void>): Promise<void> {
-  const site = await Site.create(tarball, size, { isTraced: false, usesNames: true });
+async function withCluster(
+  tarball: string,
+  size: number,
+  use: (deployment: Deployment) => Promise<void>,
+): Promise<void> {
+  const deployment = await Deployment.create(tarball, size, { isTraced: false, usesNames: true });
   try {
-    await site.open();
-    await use(site);
+    await deployment.open();
+    await use(deployment);
   } catch (error) {
-    await keepLogs(site);
+    await keepLogs(deployment);
     throw error;
   } finally {
-    await site.remove();
+    await deployment.remove();
   }
 }
 
-async function keepLogs(site: Site): Promise<void> {
-  console.log(`  logs: ${await keep(await Promise.all(site.instances.map((node) => site.log(node))))}`);
+async function keepLogs(deployment: Deployment): Promise<void> {
+  console.log(
+    `  logs: ${await keep(await Promise.all(deployment.instances.map((node) => deployment.log(node))))}`,
+  );
 }

@@ -3,9 +3,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { ConfigReport } from '../../../src/service/api/service.ts';
 import { leaderAmong } from '../../../testbed/cluster/metrics.ts';
 import { stolenSeconds } from '../../../testbed/process-stats.ts';
+import type { Deployment } from '../deployment.ts';
 import type { Instance } from '../instance.ts';
 import { type Waits, waits } from '../measures.ts';
-import type { Site } from '../site.ts';
 import { type Fault, heal, others, type Scene } from './faults.ts';
 import { type Sample, Traffic } from './traffic.ts';
 
@@ -52,22 +52,29 @@ export interface Trial extends Observation {
   readonly lingering: readonly string[];
 }
 
-export async function rolesIn(site: Site): Promise<Pick<Scene, 'leader' | 'followers'>> {
-  const leader = site.instances[(await leaderAmong(site.instances.map(({ url }) => url))) ?? 0] as Instance;
-  return { leader, followers: others(site, leader) as [Instance, Instance, ...Instance[]] };
+export async function rolesIn(deployment: Deployment): Promise<Pick<Scene, 'leader' | 'followers'>> {
+  const leader = deployment.instances[
+    (await leaderAmong(deployment.instances.map(({ url }) => url))) ?? 0
+  ] as Instance;
+  return { leader, followers: others(deployment, leader) as [Instance, Instance, ...Instance[]] };
 }
 
 /** Measures latency for `seconds`, on new counters that start with `prefix`. */
-export async function runTrial(site: Site, fault: Fault, seconds: number, prefix: string): Promise<Trial> {
-  const { instances } = site;
+export async function runTrial(
+  deployment: Deployment,
+  fault: Fault,
+  seconds: number,
+  prefix: string,
+): Promise<Trial> {
+  const { instances } = deployment;
   const traffic = new Traffic(instances, prefix);
   const ended = new AbortController();
   try {
     await pause(LEAD_IN_MS);
-    const roles = await rolesIn(site);
-    const observed = await observe({ site, traffic, ...roles, signal: ended.signal }, fault, seconds);
+    const roles = await rolesIn(deployment);
+    const observed = await observe({ deployment, traffic, ...roles, signal: ended.signal }, fault, seconds);
     ended.abort();
-    await heal(site);
+    await heal(deployment);
     const violations = await traffic.audit();
     const lingering = await recover(instances);
     const { samples } = traffic;
@@ -87,12 +94,12 @@ export async function runTrial(site: Site, fault: Fault, seconds: number, prefix
 }
 
 async function observe(scene: Scene, fault: Fault, seconds: number): Promise<Observation> {
-  const { site, traffic, followers } = scene;
+  const { deployment, traffic, followers } = scene;
   const faulty = await fault.inject(scene);
   const began = performance.now();
   const at = (second: number) => began + second * 1_000;
-  const healthy = others(site, faulty);
-  const asked = fault.expectsUnready ? site.instances : healthy;
+  const healthy = others(deployment, faulty);
+  const asked = fault.expectsUnready ? deployment.instances : healthy;
   const probing: Promise<Probe>[] = [];
   let stolen = 0;
   for (let second = 0; second <= GRACE_SECONDS + seconds; second += 1) {

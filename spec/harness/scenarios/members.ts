@@ -92,7 +92,7 @@ function expect(holds: boolean, otherwise: string): void {
 
 async function loseDisk(stage: Stage, node: Instance): Promise<void> {
   await node.stop('SIGKILL');
-  await stage.site.lose(node);
+  await stage.deployment.lose(node);
   stage.load.lose(node);
 }
 
@@ -162,7 +162,7 @@ const damaged: Scenario = {
       );
       stage.phase(name, sidesOf(others));
       await node.stop('SIGTERM');
-      await stage.site.damage(node, VICTIM);
+      await stage.deployment.damage(node, VICTIM);
       node.launch();
       await within(`${node.node} has replaced itself`, () => isHealthy(stage, index + 2), REPAIR_TIMEOUT_MS);
       // A 202 stays in the damaged data. That is only allowed while the cluster says that it is waiting for it.
@@ -259,7 +259,7 @@ const move: Scenario = {
     await stage.wait(2);
     stage.phase('moving', sidesOf([first, second]));
     await third.stop('SIGTERM');
-    await stage.site.moveDisk(third, fourth);
+    await stage.deployment.moveDisk(third, fourth);
     await fourth.start();
     stage.members = [first, second, fourth];
     stage.phase('moved', sidesOf(stage.members));
@@ -302,7 +302,7 @@ async function killCoordinator(
   await first.stop('SIGKILL');
   fourth.resume();
   await requested;
-  if (step === 'decide') await stage.site.network.heal([first.id]);
+  if (step === 'decide') await stage.deployment.network.heal([first.id]);
 }
 
 const coordinator: Scenario = {
@@ -323,7 +323,7 @@ const coordinator: Scenario = {
       );
       if (!members.includes(fourth)) {
         await leave(fourth);
-        await stage.site.lose(fourth);
+        await stage.deployment.lose(fourth);
         await fourth.start();
       }
       await first.start();

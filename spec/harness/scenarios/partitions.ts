@@ -153,7 +153,7 @@ const flapping: Scenario = {
   goal: 'Links between random pairs fail and recover every few hundred milliseconds, some in one direction only and some with resets. No write is lost or duplicated, and the cluster recovers as soon as the faults stop.',
   nodes: 5,
   async run(stage) {
-    const { random, nodes, site } = stage;
+    const { random, nodes, deployment } = stage;
     stage.phase('steady');
     await stage.wait(1);
     stage.phase('flapping');
@@ -163,7 +163,7 @@ const flapping: Scenario = {
       await stage.cut([a], [b], how);
       if (random.chance(0.7)) await stage.cut([b], [a], how);
       await stage.wait(random.between(0.1, 0.9));
-      if (random.chance(0.6)) await site.network.heal([random.pick(nodes).id]);
+      if (random.chance(0.6)) await deployment.network.heal([random.pick(nodes).id]);
     }
     await stage.heal();
     await stage.wait(1);
@@ -193,22 +193,22 @@ const unplug: Scenario = {
   goal: "An instance's network interface goes down and comes back up, so it has no traffic and no addresses in between. A second instance is also killed and restarted while its interface is down.",
   nodes: 5,
   async run(stage) {
-    const { site } = stage;
+    const { deployment } = stage;
     const [one, two] = [stage.node(1), stage.node(2)];
     stage.phase('steady');
     await stage.wait(1);
-    await site.network.unplug(one.id);
+    await deployment.network.unplug(one.id);
     stage.phase('unplugged', { others: stage.others(one) });
     await stage.wait(4);
-    await site.network.plug(one.id);
+    await deployment.network.plug(one.id);
     await stage.recover();
     await stage.wait(1);
-    await site.network.unplug(two.id);
+    await deployment.network.unplug(two.id);
     stage.phase('unplugged and killed', { others: stage.others(two) });
     await two.stop('SIGKILL');
     two.launch();
     await stage.wait(2);
-    await site.network.plug(two.id);
+    await deployment.network.plug(two.id);
     await two.live();
     await stage.recover();
     await stage.wait(1);

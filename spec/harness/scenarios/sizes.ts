@@ -140,7 +140,7 @@ async function inject(stage: Stage, seconds: number): Promise<void> {
     if (fault === 'part') await stage.partition(some, how);
     else await stage.cut(some, nodes, how);
     await stage.wait(seconds);
-    await stage.site.network.heal();
+    await stage.deployment.network.heal();
   } else if (fault === 'pause') {
     for (const node of some) node.pause();
     await stage.wait(seconds);

@@ -36,7 +36,7 @@ async function sellOut(
     try {
       await reaches(at + 1.5);
     } finally {
-      if (fault === 'part') await stage.site.network.heal();
+      if (fault === 'part') await stage.deployment.network.heal();
       for (const victim of victims) {
         if (fault === 'kill') await victim.start();
         if (fault === 'pause') victim.resume();

@@ -6,7 +6,7 @@ import type { BatchNumber } from '../../../src/consensus/register/state.ts';
 import { numberText } from '../../../src/service/trace/events.ts';
 import { numberOf, type Part, partOf, sentOf } from '../names.ts';
 import { recordOf } from '../rules/disk.ts';
-import type { CounterSpec, Site } from '../state.ts';
+import type { CounterSpec, Replica } from '../state.ts';
 import { demand } from '../violation.ts';
 import { type Account, type Accounts, Recent } from './account.ts';
 
@@ -20,10 +20,10 @@ export const originAccounts: Accounts = {
     account.unanswered = [];
   },
 
-  sealed(_spec, site, line) {
-    const { account } = site;
+  sealed(_spec, replica, line) {
+    const { account } = replica;
     const batch = { ...partOf(line.batch), run: line.incarnation };
-    const record = recordOf(site.disk, batch.number);
+    const record = recordOf(replica.disk, batch.number);
     demand(
       record === null || record.amount === batch.amount,
       'a sealed batch matches its record',
@@ -40,12 +40,12 @@ export const originAccounts: Accounts = {
     checkAllAnswered(account);
   },
 
-  writing(_spec, site, line) {
-    for (const one of site.account.unanswered) one.writes += 1;
-    checkAllAnswered(site.account);
+  writing(_spec, replica, line) {
+    for (const one of replica.account.unanswered) one.writes += 1;
+    checkAllAnswered(replica.account);
     if (line.sealed === undefined) return;
-    const { sealed, open } = site.host.staged.get(site) ?? site.disk;
-    for (const record of [sealed, open]) if (record !== null) isOpen(site, record, line.incarnation);
+    const { sealed, open } = replica.host.staged.get(replica) ?? replica.disk;
+    for (const record of [sealed, open]) if (record !== null) isOpen(replica, record, line.incarnation);
     demand(
       sealed === null || open === null || compareNumbers(sealed.number, open.number) < 0,
       'batches are sealed in order',
@@ -72,10 +72,10 @@ export const originAccounts: Accounts = {
     isReceived(spec, line, numberOf(line.batch));
   },
 
-  answered(_spec, site, line) {
+  answered(_spec, replica, line) {
     if (line.batch === null) return;
     const { number, amount } = partOf(line.batch);
-    const { account, disk } = site;
+    const { account, disk } = replica;
     const last = account.sealed;
     const isLast = last !== null && compareNumbers(number, last.number) === 0;
     const record = recordOf(disk, number);
@@ -88,7 +88,7 @@ export const originAccounts: Accounts = {
     } else {
       const isOpen = last === null || compareNumbers(number, last.number) > 0;
       demand(
-        isOpen ? number.incarnation === line.incarnation || record !== null : site.seals.has(number),
+        isOpen ? number.incarnation === line.incarnation || record !== null : replica.seals.has(number),
         'a response belongs to a batch',
         () => `unknown batch ${numberText(number)}`,
       );
@@ -97,7 +97,7 @@ export const originAccounts: Accounts = {
     const answered = account.answered.find(number) ?? { sum: 0n };
     answered.sum += amount;
     account.answered.add(number, answered);
-    const seal = site.seals.find(number);
+    const seal = replica.seals.find(number);
     demand(
       seal === undefined || answered.sum <= seal.amount,
       'responses do not exceed the batch',
@@ -110,11 +110,11 @@ export const originAccounts: Accounts = {
     );
   },
 
-  'read answered'(spec, site, line) {
+  'read answered'(spec, replica, line) {
     if (line.watermark === null) return;
     const number = numberOf(line.watermark);
     demand(
-      recordOf(site.disk, number) !== null || spec.isCounted(site.node, number),
+      recordOf(replica.disk, number) !== null || spec.isCounted(replica.node, number),
       'a watermark refers to a recorded batch',
       () => `${line.watermark} is not recorded`,
     );
@@ -127,7 +127,7 @@ function isReceived(
   number: BatchNumber,
 ): void {
   demand(to !== node, 'a batch is forwarded to another node', () => `it went to ${to}`);
-  const { account } = spec.site(to);
+  const { account } = spec.replica(to);
   account.received ??= new Map();
   const ofOne = account.received.get(origin) ?? new Recent(compareNumbers, RECEIVED);
   account.received.set(origin, ofOne);
@@ -137,7 +137,7 @@ function isReceived(
 /**
  * Checks that a batch on disk is either the one in flight, with the amount it was sent with, or a later, unsent one.
  */
-function isOpen({ account, seals, disk }: Site, { number, amount }: Part, run: number): void {
+function isOpen({ account, seals, disk }: Replica, { number, amount }: Part, run: number): void {
   const seal = seals.find(number);
   demand(
     seal === undefined || seal.amount === amount,

@@ -40,7 +40,7 @@ export const readerAccounts: Accounts = {
 
   'read answered'(spec, _site, line) {
     isAsked(spec, line);
-    spec.site(line.to).account.asked.find(numberOf(line.round))?.responders.add(line.node);
+    spec.replica(line.to).account.asked.find(numberOf(line.round))?.responders.add(line.node);
   },
 
   piggybackedReply(spec, _site, line) {
@@ -65,7 +65,7 @@ export const readerAccounts: Accounts = {
 };
 
 function isAsked(spec: CounterSpec, { to, round }: { readonly to: NodeId; readonly round: string }): void {
-  const isKnown = spec.site(to).account.asked.has(numberOf(round));
+  const isKnown = spec.replica(to).account.asked.has(numberOf(round));
   demand(isKnown, 'a reply has a matching request', () => `${to} never started round ${round}`);
 }
 

@@ -10,7 +10,7 @@ import {
 } from '../../../src/consensus/paxos/ballot.ts';
 import { isCaughtUp } from '../../../src/consensus/paxos/environment.ts';
 import { ballotOf, nameOf, type Voted, votedOf, votedOrNone } from '../names.ts';
-import type { CounterSpec, Site } from '../state.ts';
+import type { CounterSpec, Replica } from '../state.ts';
 import { demand } from '../violation.ts';
 import type { Rules } from './rule.ts';
 import { checkDurable } from './terms.ts';
@@ -18,15 +18,15 @@ import { checkDurable } from './terms.ts';
 export const acceptorRules: Rules<
   'updated' | 'promise' | 'accepted' | 'nack' | 'learned' | 'learn' | 'piggybackedReply' | 'transferReply'
 > = {
-  updated(spec, site, line) {
+  updated(spec, replica, line) {
     const [promise, vote] = [ballotOf(line.promise), votedOrNone(line.vote)];
-    const { memory, host } = site;
+    const { memory, host } = replica;
     demand(
       compareBallots(promise, memory.promise) >= 0,
       'a promise is kept',
       () => `it has promised ${nameOf(memory.promise)}`,
     );
-    spec.epochs.checkCurrent(site.node, promise);
+    spec.epochs.checkCurrent(replica.node, promise);
     checkPrepared(spec, promise);
     const order = compareVotes(vote, memory.vote);
     demand(order >= 0, 'a vote is replaced only by a higher one', () => `it has ${nameOf(memory.vote)}`);
@@ -37,64 +37,64 @@ export const acceptorRules: Rules<
         'a vote implies a promise for its ballot',
         () => `${vote.name} is above the promise ${line.promise}`,
       );
-      if (order > 0) acquire(site, vote);
+      if (order > 0) acquire(replica, vote);
     }
-    checkTransferred(site, higherVote(vote, site.effective));
-    site.memory = { ...memory, promise, vote };
-    host.dirty.add(site);
+    checkTransferred(replica, higherVote(vote, replica.effective));
+    replica.memory = { ...memory, promise, vote };
+    host.dirty.add(replica);
   },
 
-  promise(spec, site, line) {
+  promise(spec, replica, line) {
     const ballot = ballotOf(line.ballot);
     checkPrepared(spec, ballot);
     demand(line.to === ballot.node, 'a promise goes to its proposer', () => `it went to ${line.to}`);
-    const durable = higherBallot(site.disk.promise, site.host.disk.standing);
+    const durable = higherBallot(replica.disk.promise, replica.host.disk.standing);
     demand(
       compareBallots(durable, ballot) >= 0,
       'the promise is durable before it is sent',
       () => `the disk has ${nameOf(durable)}`,
     );
-    notBelow(site, ballot, 'promises never decrease');
-    const highest = reports(site, line);
-    checkTransferred(site, highest, ballot.epoch);
+    notBelow(replica, ballot, 'promises never decrease');
+    const highest = reports(replica, line);
+    checkTransferred(replica, highest, ballot.epoch);
     // The promise may have waited for a flush. But a vote in a lower ballot must have come before it.
-    const held = site.memory.vote;
+    const held = replica.memory.vote;
     demand(
       held === null || compareBallots(held.ballot, ballot) >= 0 || compareVotes(highest, held) >= 0,
       'an acceptor reports its highest vote',
       () => `it has ${nameOf(held)}`,
     );
-    site.promised = ballot;
+    replica.promised = ballot;
     // The proposer may have received any one of a node's promises for this ballot.
-    const promises = spec.site(ballot.node).ballots.find(ballot);
-    const known = promises?.get(site.node);
-    if (known === undefined || compareVotes(highest, known) < 0) promises?.set(site.node, highest);
+    const promises = spec.replica(ballot.node).ballots.find(ballot);
+    const known = promises?.get(replica.node);
+    if (known === undefined || compareVotes(highest, known) < 0) promises?.set(replica.node, highest);
   },
 
-  accepted(spec, site, line) {
+  accepted(spec, replica, line) {
     const vote = votedOf(line.vote);
     const proposal = spec.proposal(vote);
     demand(line.to === vote.ballot.node, 'an accepted goes to its proposer', () => `it went to ${line.to}`);
-    const { reported } = site;
+    const { reported } = replica;
     demand(
       reported === null || vote.ballot.epoch >= reported.epoch || compareVotes(vote, reported.highest) <= 0,
       'a node accepts no vote from an earlier epoch after replying to a transfer',
       () => `it reported ${nameOf(reported?.highest ?? null)} in epoch ${reported?.epoch}`,
     );
-    notBelow(site, vote.ballot, 'no vote below a promise');
+    notBelow(replica, vote.ballot, 'no vote below a promise');
     demand(
-      compareVotes(site.disk.vote, vote) >= 0,
+      compareVotes(replica.disk.vote, vote) >= 0,
       'the vote is durable before accepted is sent',
-      () => `the disk has ${nameOf(site.disk.vote)}`,
+      () => `the disk has ${nameOf(replica.disk.vote)}`,
     );
-    site.accepted = higherVote(site.accepted, vote);
+    replica.accepted = higherVote(replica.accepted, vote);
     if (proposal === null) return;
-    proposal.accepted.add(site.node);
+    proposal.accepted.add(replica.node);
     // A higher vote may have replaced this one before the flush.
-    spec.hold(site.node, proposal);
+    spec.hold(replica.node, proposal);
   },
 
-  nack(spec, site, line) {
+  nack(spec, replica, line) {
     const [ballot, promised] = [ballotOf(line.ballot), ballotOf(line.promised)];
     demand(line.to === ballot.node, 'a nack goes to its proposer', () => `it went to ${line.to}`);
     checkPrepared(spec, ballot);
@@ -103,8 +103,8 @@ export const acceptorRules: Rules<
       'a nack names a promise that is not lower',
       () => `${line.promised} is below ${line.ballot}`,
     );
-    notBelow(site, promised, 'promises never decrease');
-    const highest = higherBallot(promiseOf(site), site.effective?.ballot ?? null);
+    notBelow(replica, promised, 'promises never decrease');
+    const highest = higherBallot(promiseOf(replica), replica.effective?.ballot ?? null);
     demand(
       compareBallots(promised, highest) <= 0,
       'a nack names a ballot that the node holds',
@@ -112,9 +112,9 @@ export const acceptorRules: Rules<
     );
   },
 
-  learned(spec, site, line) {
+  learned(spec, replica, line) {
     const vote = votedOf(line.vote);
-    const { memory, host } = site;
+    const { memory, host } = replica;
     demand(
       compareVotes(vote, memory.chosen) > 0,
       'a chosen vote never decreases',
@@ -126,37 +126,37 @@ export const acceptorRules: Rules<
       () => `it is ${nameOf(host.memory.commitPoint)}`,
     );
     spec.chosenContent(vote);
-    site.memory = { ...memory, chosen: vote };
-    host.dirty.add(site);
+    replica.memory = { ...memory, chosen: vote };
+    host.dirty.add(replica);
   },
 
-  learn(_spec, site, line) {
-    checkKnown(site, votedOf(line.vote));
+  learn(_spec, replica, line) {
+    checkKnown(replica, votedOf(line.vote));
   },
 
-  piggybackedReply(_spec, site, line) {
-    checkKnown(site, votedOf(line.vote));
+  piggybackedReply(_spec, replica, line) {
+    checkKnown(replica, votedOf(line.vote));
   },
 
-  transferReply(spec, site, line) {
-    const { epoch } = spec.epochs.viewOf(site.node);
-    const highest = reports(site, line);
-    if (line.isTransferred) checkTransferred(site, highest);
+  transferReply(spec, replica, line) {
+    const { epoch } = spec.epochs.viewOf(replica.node);
+    const highest = reports(replica, line);
+    if (line.isTransferred) checkTransferred(replica, highest);
     if (line.vote !== null) spec.proposal(votedOf(line.vote))?.offered.add(line.to);
-    site.reported = { epoch, highest };
+    replica.reported = { epoch, highest };
   },
 };
 
-function promiseOf({ memory, host }: Site): Ballot | null {
+function promiseOf({ memory, host }: Replica): Ballot | null {
   return higherBallot(memory.promise, host.memory.standing);
 }
 
 /** A node gets a vote by accepting it, or by transfer. A transfer counts as accepting only if the node could have. */
-function acquire(site: Site, vote: Voted): void {
-  const { spec, node, memory, host } = site;
+function acquire(replica: Replica, vote: Voted): void {
+  const { spec, node, memory, host } = replica;
   const { epoch } = spec.epochs.viewOf(node);
   const proposal = spec.proposal(vote);
-  const isAllowed = vote.ballot.epoch === epoch && compareBallots(vote.ballot, promiseOf(site)) >= 0;
+  const isAllowed = vote.ballot.epoch === epoch && compareBallots(vote.ballot, promiseOf(replica)) >= 0;
   if (isAllowed) proposal?.voters.add(node);
   else proposal?.voters.delete(node);
   const isTransferred = isCaughtUp(host.memory.commitPoint, epoch) || memory.promise?.epoch === epoch;
@@ -164,18 +164,18 @@ function acquire(site: Site, vote: Voted): void {
   demand(
     isAllowed,
     'no vote below a promise',
-    () => `it has promised ${nameOf(promiseOf(site))}, in epoch ${epoch}`,
+    () => `it has promised ${nameOf(promiseOf(replica))}, in epoch ${epoch}`,
   );
   demand(
-    compareVotes(vote, site.effective) > 0,
+    compareVotes(vote, replica.effective) > 0,
     'nothing is accepted at or below the effective chosen vote',
-    () => `it is ${nameOf(site.effective)}`,
+    () => `it is ${nameOf(replica.effective)}`,
   );
 }
 
 /** Checks that a node participates in an epoch only with a vote at least as high as any chosen in an earlier one. */
 export function checkTransferred(
-  { spec, node }: Site,
+  { spec, node }: Replica,
   highest: VoteId | null,
   epoch = spec.epochs.viewOf(node).epoch,
 ): void {
@@ -193,19 +193,19 @@ function checkPrepared(spec: CounterSpec, ballot: Ballot): void {
   if (isTermBallot(ballot)) checkDurable(spec.cluster, ballot);
   else
     demand(
-      spec.site(ballot.node).ballots.has(ballot),
+      spec.replica(ballot.node).ballots.has(ballot),
       'the ballot was prepared',
       () => `${ballot.node} never prepared ${nameOf(ballot)}`,
     );
 }
 
 /** Checks a message against the promises that the node has sent, for this register or for all. */
-function notBelow({ promised, host }: Site, ballot: Ballot, guard: string): void {
+function notBelow({ promised, host }: Replica, ballot: Ballot, guard: string): void {
   const highest = higherBallot(promised, host.promised);
   demand(compareBallots(ballot, highest) >= 0, guard, () => `it has promised ${nameOf(highest)}`);
 }
 
-function checkKnown({ spec, effective }: Site, vote: Voted): void {
+function checkKnown({ spec, effective }: Replica, vote: Voted): void {
   spec.chosenContent(vote);
   demand(
     compareVotes(vote, effective) <= 0,
@@ -216,14 +216,14 @@ function checkKnown({ spec, effective }: Site, vote: Voted): void {
 
 /** Checks a reply with the node's vote and effective chosen vote, and returns the higher of the two. */
 function reports(
-  site: Site,
+  replica: Replica,
   line: { readonly vote: string | null; readonly chosen: string | null },
 ): VoteId | null {
   const [vote, chosen] = [votedOrNone(line.vote), votedOrNone(line.chosen)];
-  if (vote !== null) site.spec.proposal(vote);
-  if (chosen !== null) checkKnown(site, chosen);
+  if (vote !== null) replica.spec.proposal(vote);
+  if (chosen !== null) checkKnown(replica, chosen);
   const highest = higherVote(vote, chosen);
-  const { disk, accepted } = site;
+  const { disk, accepted } = replica;
   demand(
     compareVotes(highest, accepted) >= 0,
     'an acceptor reports its highest vote',

@@ -8,7 +8,7 @@ import type { BatchNumber } from '../../../src/consensus/register/state.ts';
 import { numberText } from '../../../src/service/trace/events.ts';
 import { acksOf, nameOf } from '../names.ts';
 import type { NodeSpec } from '../nodes.ts';
-import type { Site } from '../state.ts';
+import type { Replica } from '../state.ts';
 import { demand } from '../violation.ts';
 import type { NodeRules } from './rule.ts';
 
@@ -48,13 +48,13 @@ export const ackRules: NodeRules<'acks'> = {
 function raise(node: NodeSpec, number: BatchNumber): void {
   if (isBelow(number, node.ack)) return;
   node.ack = number;
-  const disks = [...node.pending].map((site) => [site, site.disk] as const);
-  for (const [site, { sealed, open }] of [...disks, ...(node.flush?.disks ?? [])])
-    for (const batch of [sealed, open]) if (batch !== null) checkUnacknowledged(site, batch.number);
+  const disks = [...node.pending].map((replica) => [replica, replica.disk] as const);
+  for (const [replica, { sealed, open }] of [...disks, ...(node.flush?.disks ?? [])])
+    for (const batch of [sealed, open]) if (batch !== null) checkUnacknowledged(replica, batch.number);
 }
 
 /** Call it for each batch that its origin still waits for, or that a crash could bring back. */
-export function checkUnacknowledged({ spec, host }: Site, number: BatchNumber): void {
+export function checkUnacknowledged({ spec, host }: Replica, number: BatchNumber): void {
   demand(
     !isBelow(number, host.ack),
     'an ack number never passes a pending batch',

@@ -5,7 +5,7 @@ import { ackOf, mergeAcks } from '../../../src/consensus/register/acks.ts';
 import { type CounterEvent, numberText, type SharedText } from '../../../src/service/trace/events.ts';
 import { acksOf, ballotOrNone, nameOf, type Part, partOf, votedOrNone } from '../names.ts';
 import type { ClusterSpec, Flush, NodeSpec, Shared } from '../nodes.ts';
-import type { Disk, Register, Site } from '../state.ts';
+import type { Disk, Register, Replica } from '../state.ts';
 import { demand } from '../violation.ts';
 import { checkUnacknowledged } from './acks.ts';
 import { checkRowsOfChosen, undo } from './entries.ts';
@@ -14,32 +14,33 @@ import type { NodeRules, Rules } from './rule.ts';
 type Written = Extract<CounterEvent, { readonly event: 'writing' }>;
 
 export const diskRules: Rules<'loaded' | 'writing'> = {
-  loaded(_spec, site, line) {
-    const read = wordsOf(diskOf(site.disk, line));
+  loaded(_spec, replica, line) {
+    const read = wordsOf(diskOf(replica.disk, line));
     demand(
-      read === wordsOf(site.disk) && registerWords(site.disk) === registerWords(site.memory),
+      read === wordsOf(replica.disk) && registerWords(replica.disk) === registerWords(replica.memory),
       'the loaded state matches the flushed state',
-      () => `expected ${wordsOf({ ...site.disk, ...site.memory })}; loaded ${read}`,
+      () => `expected ${wordsOf({ ...replica.disk, ...replica.memory })}; loaded ${read}`,
     );
     // The proposer is gone.
-    site.prepared = null;
-    site.accepting = null;
+    replica.prepared = null;
+    replica.accepting = null;
   },
 
-  writing(_spec, site, line) {
-    const { disk, memory, host } = site;
+  writing(_spec, replica, line) {
+    const { disk, memory, host } = replica;
     const next = diskOf(disk, line);
     demand(
       registerWords(next) === registerWords(memory),
       'a write is a snapshot of memory',
       () => `expected ${registerWords(memory)}`,
     );
-    if (disk.sealed !== null) keeps(site, next, disk.sealed);
-    if (disk.open !== null) keeps(site, next, leastOf(site, disk.open));
-    for (const batch of [next.sealed, next.open]) if (batch !== null) checkUnacknowledged(site, batch.number);
-    if (next.chosen?.name !== disk.chosen?.name) checkRowsOfChosen(site);
-    host.dirty.delete(site);
-    host.staged.set(site, next);
+    if (disk.sealed !== null) keeps(replica, next, disk.sealed);
+    if (disk.open !== null) keeps(replica, next, leastOf(replica, disk.open));
+    for (const batch of [next.sealed, next.open])
+      if (batch !== null) checkUnacknowledged(replica, batch.number);
+    if (next.chosen?.name !== disk.chosen?.name) checkRowsOfChosen(replica);
+    host.dirty.delete(replica);
+    host.staged.set(replica, next);
   },
 };
 
@@ -91,12 +92,12 @@ export const flushRules: NodeRules<'flushing' | 'flushed' | 'restored'> = {
 function complete(node: NodeSpec, { shared, disks }: Flush): void {
   node.flush = null;
   node.disk = shared;
-  for (const [site, disk] of disks) {
-    site.disk = disk;
-    if (disk.sealed === null && disk.open === null) node.pending.delete(site);
-    else node.pending.add(site);
-    const proposal = disk.vote === null ? null : site.spec.proposal(disk.vote);
-    if (proposal?.voters.has(node.id)) site.spec.hold(node.id, proposal);
+  for (const [replica, disk] of disks) {
+    replica.disk = disk;
+    if (disk.sealed === null && disk.open === null) node.pending.delete(replica);
+    else node.pending.add(replica);
+    const proposal = disk.vote === null ? null : replica.spec.proposal(disk.vote);
+    if (proposal?.voters.has(node.id)) replica.spec.hold(node.id, proposal);
   }
 }
 
@@ -111,12 +112,12 @@ function restart(cluster: ClusterSpec, node: NodeSpec, written: Flush | null): v
   node.dirtyRows.clear();
   node.term = null;
   node.behind = new Set(cluster.counters.values());
-  for (const site of node.sites.values()) {
-    const { promise, vote, chosen } = site.disk;
-    site.memory = { promise, vote, chosen };
-    site.rows.restart();
-    site.rounds.clear();
-    site.account.completing = null;
+  for (const replica of node.replicas.values()) {
+    const { promise, vote, chosen } = replica.disk;
+    replica.memory = { promise, vote, chosen };
+    replica.rows.restart();
+    replica.rounds.clear();
+    replica.account.completing = null;
   }
 }
 
@@ -132,14 +133,14 @@ function isStored({ epochs }: ClusterSpec, { id }: NodeSpec, expected: Shared, r
 }
 
 /** An open batch may lose rejected increments, but none that was acknowledged with 202. */
-function leastOf({ recorded }: Site, { number }: Part): Part {
+function leastOf({ recorded }: Replica, { number }: Part): Part {
   return recorded !== null && compareNumbers(recorded.number, number) === 0
     ? recorded
     : { number, amount: 0n };
 }
 
 /** Checks that a pending increment stays on disk until a chosen state includes it. */
-function keeps({ spec, node }: Site, disk: Disk, { number, amount }: Part): void {
+function keeps({ spec, node }: Replica, disk: Disk, { number, amount }: Part): void {
   demand(
     (recordOf(disk, number)?.amount ?? -1n) >= amount || spec.isCounted(node, number),
     'pending increments stay until they are counted',

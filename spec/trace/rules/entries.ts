@@ -9,7 +9,7 @@ import { rowText } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import { entryIdOf, nameOf, type Stamped, stampedOf, votedOf, votedOrNone } from '../names.ts';
 import type { RowChanges } from '../nodes.ts';
-import type { Site } from '../state.ts';
+import type { Replica } from '../state.ts';
 import { demand } from '../violation.ts';
 import type { Rules } from './rule.ts';
 
@@ -17,7 +17,7 @@ type Accept = CounterLine & { readonly event: 'accept' };
 
 export const rowRules: Rules<'row stored' | 'row purged' | 'writing rows'> = {
   /** Rule 2. */
-  'row stored'(spec, site, line) {
+  'row stored'(spec, replica, line) {
     const row = stampedOf(line.row);
     const { entries } = spec;
     demand(
@@ -26,69 +26,69 @@ export const rowRules: Rules<'row stored' | 'row purged' | 'writing rows'> = {
       'a row is an entry of a chosen vote',
       () => `${row.stamp.name} is not chosen, or has no such entry`,
     );
-    const current = site.rows.byId.get(row.id);
+    const current = replica.rows.byId.get(row.id);
     demand(
       compareVotes(row.stamp, current?.stamp ?? null) > 0,
       'a row is replaced only by one with a higher stamp',
       () => `it has ${current?.text}`,
     );
-    const { commitPoint } = site.host.memory;
+    const { commitPoint } = replica.host.memory;
     demand(
       compareVotes(row.stamp, commitPoint) > 0,
       'no row is stored at or below the commit point',
       () => `it is ${nameOf(commitPoint)}`,
     );
-    change(site, row.id, row);
+    change(replica, row.id, row);
   },
 
   /** Rule 7. */
-  'row purged'(_spec, site, line) {
-    const row = site.rows.byId.get(line.id);
+  'row purged'(_spec, replica, line) {
+    const row = replica.rows.byId.get(line.id);
     demand(
       row !== undefined && row.expiresAt + PURGE_DELAY_MS <= line.at,
       'a row is purged a minute after its expiry at the earliest',
       () => `it has ${row?.text ?? 'no such row'}`,
     );
-    const { horizon } = site.host.memory.acks;
+    const { horizon } = replica.host.memory.acks;
     demand(row.expiresAt <= horizon, 'the horizon covers every purged row', () => `it is ${horizon}`);
-    change(site, line.id, undefined);
+    change(replica, line.id, undefined);
   },
 
-  'writing rows'(_spec, site, line) {
-    const { host, rows } = site;
-    const changed = [...(host.changedRows.get(site)?.keys() ?? [])];
+  'writing rows'(_spec, replica, line) {
+    const { host, rows } = replica;
+    const changed = [...(host.changedRows.get(replica)?.keys() ?? [])];
     const expected = changed.map((id) => rows.byId.get(id)?.text ?? id).sort();
     demand(
       String(line.rows.toSorted()) === String(expected),
       'a write is a snapshot of memory',
       () => `expected the rows ${expected.join(', ')}`,
     );
-    host.dirtyRows.delete(site);
+    host.dirtyRows.delete(replica);
   },
 };
 
-function change(site: Site, id: string, row: Stamped | undefined): void {
-  const { changedRows, dirtyRows } = site.host;
-  const previous = changedRows.get(site) ?? new Map<string, Stamped | undefined>();
-  if (!previous.has(id)) previous.set(id, site.rows.byId.get(id));
-  changedRows.set(site, previous);
-  dirtyRows.add(site);
-  put(site, id, row);
+function change(replica: Replica, id: string, row: Stamped | undefined): void {
+  const { changedRows, dirtyRows } = replica.host;
+  const previous = changedRows.get(replica) ?? new Map<string, Stamped | undefined>();
+  if (!previous.has(id)) previous.set(id, replica.rows.byId.get(id));
+  changedRows.set(replica, previous);
+  dirtyRows.add(replica);
+  put(replica, id, row);
 }
 
-function put({ rows: { byId } }: Site, id: string, row: Stamped | undefined): void {
+function put({ rows: { byId } }: Replica, id: string, row: Stamped | undefined): void {
   if (row === undefined) byId.delete(id);
   else byId.set(id, row);
 }
 
 /** Reverts the changes that a crash has lost. */
 export function undo(changes: RowChanges): void {
-  for (const [site, previous] of changes) for (const [id, row] of previous) put(site, id, row);
+  for (const [replica, previous] of changes) for (const [id, row] of previous) put(replica, id, row);
   changes.clear();
 }
 
 /** Rule 2. Call it when the chosen vote is written. */
-export function checkRowsOfChosen({ spec, host, memory, rows }: Site): void {
+export function checkRowsOfChosen({ spec, host, memory, rows }: Replica): void {
   const { state } = spec.entries.isEmpty ? { state: null } : spec.chosenContent(memory.chosen);
   if (state === null) return;
   const { commitPoint, acks } = host.memory;
@@ -102,7 +102,7 @@ export function checkRowsOfChosen({ spec, host, memory, rows }: Site): void {
 
 /** Rules 1 and 3. Returns `base` as the batches are applied to it. `isChosen` says whether the proposer knows it to be. */
 export function rebased(
-  { spec, host }: Site,
+  { spec, host }: Replica,
   base: CounterState,
   isChosen: boolean,
   line: Accept,
@@ -142,8 +142,8 @@ export function withStamps(built: CounterState, line: Accept): CounterState {
 }
 
 /** Rule 4. Checks the proposer's lookups, and returns a context that repeats them. `base` is null if it is unknown. */
-export function keyContextOf(site: Site, base: CounterState | null, line: Accept): ApplyContext {
-  const { spec, host } = site;
+export function keyContextOf(replica: Replica, base: CounterState | null, line: Accept): ApplyContext {
+  const { spec, host } = replica;
   const { commitPoint, acks } = host.memory;
   const { lookups = [], isFull = false, capacity: maxRecentBytes } = line;
   const floor = higherVote(
@@ -155,7 +155,7 @@ export function keyContextOf(site: Site, base: CounterState | null, line: Accept
     'a row is looked up only at or above the entry floor',
     () => `the commit point is ${nameOf(commitPoint)}, and the entry floor is ${nameOf(floor)}`,
   );
-  for (const text of lookups) checkLookup(site, text, line);
+  for (const text of lookups) checkLookup(replica, text, line);
   const found = new Map(lookups.map((text) => [entryIdOf(text), text]));
   const get = (_counter: string, id: string) => {
     const text = found.get(id);
@@ -175,7 +175,7 @@ export function keyContextOf(site: Site, base: CounterState | null, line: Accept
   return { counter: spec.name, stored, now: line.at };
 }
 
-function checkLookup({ spec, host, rows }: Site, text: string, line: Accept): void {
+function checkLookup({ spec, host, rows }: Replica, text: string, line: Accept): void {
   const id = entryIdOf(text);
   const latest = spec.entries.latest(id);
   // A vote whose base is below a chosen one is never chosen, so it doesn't matter what its proposer found.

@@ -33,9 +33,9 @@ type Answered = CounterLine & { readonly event: 'operations answered' };
 export const operationRules: Rules<
   'operations sealed' | 'operations submitted' | 'operations answered' | 'operation read'
 > = {
-  'operations sealed'(_spec, site, line) {
+  'operations sealed'(_spec, replica, line) {
     const number = numberOf(line.batch);
-    const { operationSeals: seals } = site;
+    const { operationSeals: seals } = replica;
     const known = seals.find(number);
     demand(
       known === undefined ||
@@ -45,7 +45,7 @@ export const operationRules: Rules<
       'a batch number is never reused',
       () => `${line.batch} was sealed with ${known?.text}`,
     );
-    checkUnacknowledged(site, number);
+    checkUnacknowledged(replica, number);
     if (known !== undefined) return;
     demand(
       number.incarnation === line.incarnation &&
@@ -65,7 +65,7 @@ export const operationRules: Rules<
     );
     const batch: OperationBatch = {
       type: 'ops',
-      origin: site.node,
+      origin: replica.node,
       number,
       operations,
       keyed,
@@ -107,19 +107,19 @@ export const operationRules: Rules<
     );
   },
 
-  'operations answered'(spec, site, line) {
+  'operations answered'(spec, replica, line) {
     if (line.batch === null) return;
     const number = numberOf(line.batch);
-    const seal = operationsSealed(spec, site.node, number);
+    const seal = operationsSealed(spec, replica.node, number);
     if (seal === null) {
-      if (line.status !== 520) checkUnacknowledged(site, number);
+      if (line.status !== 520) checkUnacknowledged(replica, number);
       return;
     }
     const { batch, answered } = seal;
     const position = line.position ?? -1;
     const isKeyed = position >= batch.operations.length;
     // An operation with a key outlives its batch while it waits to be submitted again.
-    if (!isKeyed || line.status !== 520) checkUnacknowledged(site, number);
+    if (!isKeyed || line.status !== 520) checkUnacknowledged(replica, number);
     demand(
       position < batch.operations.length + batch.keyed.length && !answered.has(position),
       'each operation is answered once',
@@ -127,7 +127,7 @@ export const operationRules: Rules<
     );
     answered.add(position);
     if (line.status === 422) checkKeyError(spec, seal, position, line);
-    const state = line.vote === undefined ? null : citedState(site, line.vote);
+    const state = line.vote === undefined ? null : citedState(replica, line.vote);
     if (state === null) return;
     const outcome = outcomeOf(state, batch);
     demand(
@@ -222,7 +222,7 @@ export function operationsSealed(
   origin: NodeId,
   number: BatchNumber,
 ): OperationSeal | null {
-  const { operationSeals } = spec.site(origin);
+  const { operationSeals } = spec.replica(origin);
   demand(
     operationSeals.has(number),
     'a batch matches what its origin sealed',

@@ -5,14 +5,14 @@ import { compareNumbers } from '../../../src/consensus/paxos/message.ts';
 import type { CounterState } from '../../../src/counter/state/state.ts';
 import { numberText } from '../../../src/service/trace/events.ts';
 import { amountOf, nameOf, type Part, partOf, votedOf } from '../names.ts';
-import type { CounterSpec, Site } from '../state.ts';
+import type { CounterSpec, Replica } from '../state.ts';
 import { demand } from '../violation.ts';
 import { checkUnacknowledged } from './acks.ts';
 import { recordOf } from './disk.ts';
 import type { Rules } from './rule.ts';
 
 export const originRules: Rules<'sealed' | 'submit' | 'answered'> = {
-  sealed(spec, site, line) {
+  sealed(spec, replica, line) {
     const batch = partOf(line.batch);
     const { number, amount } = batch;
     demand(
@@ -20,9 +20,9 @@ export const originRules: Rules<'sealed' | 'submit' | 'answered'> = {
       'a batch is from this incarnation or is recorded',
       () => `${line.batch} is from a future incarnation`,
     );
-    const record = recordOf(site.disk, number);
+    const record = recordOf(replica.disk, number);
     const isOnRecord = record?.amount === amount;
-    const known = site.seals.find(number);
+    const known = replica.seals.find(number);
     if (known !== undefined) {
       demand(
         known.amount === amount,
@@ -30,31 +30,31 @@ export const originRules: Rules<'sealed' | 'submit' | 'answered'> = {
         () => `${numberText(number)} was sealed with ${known.amount}`,
       );
       known.run = line.incarnation;
-    } else if (!isOnRecord || !site.seals.isForgotten(number)) begins(site, batch, line.incarnation);
+    } else if (!isOnRecord || !replica.seals.isForgotten(number)) begins(replica, batch, line.incarnation);
     demand(
-      number.incarnation === line.incarnation || isOnRecord || spec.isCounted(site.node, number),
+      number.incarnation === line.incarnation || isOnRecord || spec.isCounted(replica.node, number),
       'a batch is from this incarnation or is recorded',
       () => `the record has ${record?.amount ?? 'nothing'}`,
     );
-    checkUnacknowledged(site, number);
+    checkUnacknowledged(replica, number);
   },
 
   submit(spec, _site, line) {
     isSealed(spec, line.origin, partOf(line.batch));
   },
 
-  answered(_spec, site, line) {
+  answered(_spec, replica, line) {
     if (line.batch === null) return;
     const part = partOf(line.batch);
-    if (line.status === 200) is200(site, part, amountOf(line.value ?? ''), line.vote ?? '');
-    else if (line.status === 202) is202(site, part);
-    checkUnacknowledged(site, part.number);
+    if (line.status === 200) is200(replica, part, amountOf(line.value ?? ''), line.vote ?? '');
+    else if (line.status === 202) is202(replica, part);
+    checkUnacknowledged(replica, part.number);
   },
 };
 
 /** Batches that may have been evicted are not checked. */
 export function isSealed(spec: CounterSpec, origin: NodeId, { number, amount }: Part): void {
-  const { seals } = spec.site(origin);
+  const { seals } = spec.replica(origin);
   const seal = seals.find(number);
   demand(
     seals.isForgotten(number) || seal?.amount === amount,
@@ -64,7 +64,7 @@ export function isSealed(spec: CounterSpec, origin: NodeId, { number, amount }: 
 }
 
 /** The state of the chosen vote that a response cites, or null if it has been evicted. */
-export function citedState({ spec, effective }: Site, id: string): CounterState | null {
+export function citedState({ spec, effective }: Replica, id: string): CounterState | null {
   const vote = votedOf(id);
   const { state } = spec.chosenContent(vote, 'a response cites a chosen vote');
   demand(
@@ -75,7 +75,7 @@ export function citedState({ spec, effective }: Site, id: string): CounterState 
   return state;
 }
 
-function begins({ spec, node, seals }: Site, { number, amount }: Part, run: number): void {
+function begins({ spec, node, seals }: Replica, { number, amount }: Part, run: number): void {
   const last = seals.last && seals.find(seals.last);
   if (last != null) {
     demand(
@@ -92,11 +92,11 @@ function begins({ spec, node, seals }: Site, { number, amount }: Part, run: numb
   seals.add(number, { number, amount, run, lastResult: null });
 }
 
-function is200(site: Site, { number, amount }: Part, value: bigint, vote: string): void {
-  const state = citedState(site, vote);
-  const seal = site.seals.find(number);
+function is200(replica: Replica, { number, amount }: Part, value: bigint, vote: string): void {
+  const state = citedState(replica, vote);
+  const seal = replica.seals.find(number);
   if (state === null || seal === undefined) return;
-  const counted = state.origins.get(site.node);
+  const counted = state.origins.get(replica.node);
   demand(
     counted !== undefined && compareNumbers(counted.number, number) === 0,
     'the cited vote includes the batch',
@@ -111,13 +111,14 @@ function is200(site: Site, { number, amount }: Part, value: bigint, vote: string
   seal.lastResult = value;
 }
 
-function is202(site: Site, { number, amount }: Part): void {
-  const { spec, node, disk, recorded } = site;
+function is202(replica: Replica, { number, amount }: Part): void {
+  const { spec, node, disk, recorded } = replica;
   demand(
     recordOf(disk, number) !== null || spec.isCounted(node, number),
     'an increment acknowledged with 202 is durable',
     () => `${numberText(number)} is not durable`,
   );
   const order = recorded === null ? 1 : compareNumbers(number, recorded.number);
-  if (order >= 0) site.recorded = { number, amount: amount + (order === 0 ? (recorded?.amount ?? 0n) : 0n) };
+  if (order >= 0)
+    replica.recorded = { number, amount: amount + (order === 0 ? (recorded?.amount ?? 0n) : 0n) };
 }

@@ -17,7 +17,7 @@ import { apply, type Command, compacted, needsTime } from '../../../src/counter/
 import { digest } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import { amountOf, ballotOf, nameOf, sentOf, type Voted, votedOf, votedOrNone } from '../names.ts';
-import { type Content, type CounterSpec, hasApplied, laneOf, type Site } from '../state.ts';
+import { type Content, type CounterSpec, hasApplied, laneOf, type Replica } from '../state.ts';
 import { demand } from '../violation.ts';
 import { keyContextOf, rebased, withStamps } from './entries.ts';
 import { checkHistoryEntry } from './history.ts';
@@ -31,17 +31,17 @@ import { termOf } from './terms.ts';
 type Accept = CounterLine & { readonly event: 'accept' };
 
 export const proposerRules: Rules<'prepare' | 'accept' | 'chosen'> = {
-  prepare(_spec, site, line) {
+  prepare(_spec, replica, line) {
     const ballot = ballotOf(line.ballot);
-    checkOwn(site, ballot);
-    if (isTermBallot(ballot)) termOf(site.host, ballot);
+    checkOwn(replica, ballot);
+    if (isTermBallot(ballot)) termOf(replica.host, ballot);
     else {
       demand(
-        compareBallots(ballot, site.prepared) > 0,
+        compareBallots(ballot, replica.prepared) > 0,
         'rounds never repeat',
-        () => `it has prepared ${nameOf(site.prepared)}`,
+        () => `it has prepared ${nameOf(replica.prepared)}`,
       );
-      const { memory, host, effective } = site;
+      const { memory, host, effective } = replica;
       const decided = effective?.ballot.epoch === ballot.epoch ? effective.ballot : null;
       const seen = higherBallot(higherBallot(memory.promise, host.memory.standing), decided);
       demand(
@@ -49,23 +49,23 @@ export const proposerRules: Rules<'prepare' | 'accept' | 'chosen'> = {
         'a round is above every ballot seen',
         () => `it holds ${nameOf(seen)}`,
       );
-      site.prepared = ballot;
+      replica.prepared = ballot;
     }
-    if (!site.ballots.has(ballot)) site.ballots.add(ballot, new Map());
+    if (!replica.ballots.has(ballot)) replica.ballots.add(ballot, new Map());
   },
 
-  accept(spec, site, line) {
+  accept(spec, replica, line) {
     const [vote, base] = [votedOf(line.vote), votedOrNone(line.base)];
-    checkOwn(site, vote.ballot);
+    checkOwn(replica, vote.ballot);
     demand(
       !spec.proposals.has(vote.name),
       'a (ballot, slot) is proposed once',
       () => `${vote.name} was proposed before`,
     );
-    const isEstablished = isTermBallot(vote.ballot) ? takeSlot(site, vote) : continueBallot(site, vote);
-    if (!isEstablished) checkPromised(site, vote.ballot, base, line.promised);
-    const { effective } = site;
-    const own = higherVote(site.memory.vote, effective);
+    const isEstablished = isTermBallot(vote.ballot) ? takeSlot(replica, vote) : continueBallot(replica, vote);
+    if (!isEstablished) checkPromised(replica, vote.ballot, base, line.promised);
+    const { effective } = replica;
+    const own = higherVote(replica.memory.vote, effective);
     demand(
       isEstablished ? compareVotes(base, own) === 0 : compareVotes(base, own) >= 0,
       "the base includes the proposer's own record",
@@ -73,10 +73,10 @@ export const proposerRules: Rules<'prepare' | 'accept' | 'chosen'> = {
     );
     const isChosen = base === null || base.name === effective?.name;
     const before = isChosen ? spec.chosenContent(effective) : spec.content(base);
-    const context = keyContextOf(site, before.state, line);
+    const context = keyContextOf(replica, before.state, line);
     const after = applied(
-      site,
-      { ...before, state: before.state && rebased(site, before.state, isChosen, line) },
+      replica,
+      { ...before, state: before.state && rebased(replica, before.state, isChosen, line) },
       line,
       context,
     );
@@ -106,16 +106,16 @@ export const proposerRules: Rules<'prepare' | 'accept' | 'chosen'> = {
       isChosen: false,
       isDead: false,
     });
-    site.accepting = vote;
+    replica.accepting = vote;
   },
 
-  chosen(spec, site, line) {
+  chosen(spec, replica, line) {
     const vote = votedOf(line.vote);
     const proposal = spec.proposal(vote);
     demand(
-      site.accepting?.name === vote.name,
+      replica.accepting?.name === vote.name,
       'the accept is in flight on this node',
-      () => `the accept in flight is ${nameOf(site.accepting)}`,
+      () => `the accept in flight is ${nameOf(replica.accepting)}`,
     );
     checkMajority(spec, line.accepted, vote.ballot, 'a majority is required');
     for (const node of line.accepted)
@@ -124,24 +124,24 @@ export const proposerRules: Rules<'prepare' | 'accept' | 'chosen'> = {
         'each listed acceptor has sent accepted',
         () => `${node} has not accepted ${vote.name}`,
       );
-    site.accepting = null;
+    replica.accepting = null;
   },
 };
 
-function checkOwn({ spec, node }: Site, ballot: Ballot): void {
+function checkOwn({ spec, node }: Replica, ballot: Ballot): void {
   demand(ballot.node === node, 'a node proposes only in its own ballot', () => `it is ${node}`);
   spec.epochs.checkCurrent(node, ballot);
 }
 
 /** Returns whether the term is established. The slots in between may belong to counters that aren't traced. */
-function takeSlot({ host }: Site, { ballot, slot }: Voted): boolean {
+function takeSlot({ host }: Replica, { ballot, slot }: Voted): boolean {
   const term = termOf(host, ballot);
   demand(slot > term.slot, "a term's slots increase", () => `the last is ${term.slot}`);
   term.slot = slot;
   return term.isEstablished;
 }
 
-function continueBallot({ spec, prepared, memory: { vote: last } }: Site, { ballot, slot }: Voted): false {
+function continueBallot({ spec, prepared, memory: { vote: last } }: Replica, { ballot, slot }: Voted): false {
   demand(
     compareBallots(prepared, ballot) === 0,
     'a proposer uses its current ballot',
@@ -158,7 +158,7 @@ function continueBallot({ spec, prepared, memory: { vote: last } }: Site, { ball
 
 /** Checks that a majority has promised the ballot, and reported nothing above the base. */
 function checkPromised(
-  { spec, ballots }: Site,
+  { spec, ballots }: Replica,
   ballot: Ballot,
   base: Voted | null,
   listed: readonly NodeId[] | null,
@@ -199,7 +199,7 @@ function checkMajority(
 
 /** Applies the batches, checking that each is as sealed, and is neither acknowledged nor applied already. */
 function applied(
-  { spec, host }: Site,
+  { spec, host }: Replica,
   before: Content,
   { batches }: Accept,
   context: ApplyContext,

@@ -9,9 +9,9 @@ import { demand } from '../violation.ts';
 import type { NodeRules, Rules } from './rule.ts';
 
 export const purgeRules: Rules<'purged'> = {
-  purged(spec, site) {
-    const { host } = site;
-    const { promise, vote, chosen } = site.memory;
+  purged(spec, replica) {
+    const { host } = replica;
+    const { promise, vote, chosen } = replica.memory;
     const { commitPoint, purgePoint, acks } = host.memory;
     demand(
       commitPoint !== null &&
@@ -51,10 +51,10 @@ export const purgeRules: Rules<'purged'> = {
     );
     const proposal = spec.proposals.get(nameOf(source));
     if (proposal !== undefined) proposal.isDead = true;
-    site.memory = { promise: null, vote: null, chosen: null };
+    replica.memory = { promise: null, vote: null, chosen: null };
     // The commit point now rejects what the promise did.
-    site.promised = null;
-    host.dirty.add(site);
+    replica.promised = null;
+    host.dirty.add(replica);
     spec.checkCommitPoint(host);
   },
 };

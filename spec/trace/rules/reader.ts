@@ -17,18 +17,18 @@ import { registerWords } from './disk.ts';
 import type { Rules } from './rule.ts';
 
 export const readerRules: Rules<'read begun' | 'read answered' | 'read finished' | 'shown'> = {
-  'read begun'(spec, site, line) {
+  'read begun'(spec, replica, line) {
     // This is a retry of an existing round.
-    if (site.rounds.has(line.round)) return;
-    const recorded = [...spec.sites.values()].flatMap(({ node, recorded: batch }) =>
+    if (replica.rounds.has(line.round)) return;
+    const recorded = [...spec.replicas.values()].flatMap(({ node, recorded: batch }) =>
       batch === null ? [] : [[node, batch.number] as const],
     );
     const floor = spec.chosen && voteId(spec.chosen);
-    site.rounds.set(line.round, { reads: line.reads, floor, recorded: new Map(recorded) });
+    replica.rounds.set(line.round, { reads: line.reads, floor, recorded: new Map(recorded) });
   },
 
-  'read answered'(spec, site, line) {
-    const { disk, host, node, durableEffective: effective, recorded } = site;
+  'read answered'(spec, replica, line) {
+    const { disk, host, node, durableEffective: effective, recorded } = replica;
     const { standing, commitPoint } = host.disk;
     const open = compareVotes(disk.vote, effective) > 0 ? disk.vote : null;
     const durable = registerWords({
@@ -48,7 +48,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
       'a read reply is a snapshot of the durable state',
       () => `expected ${durable}, standing promise ${nameOf(standing)}, commit point ${nameOf(commitPoint)}`,
     );
-    if (spec.epochs.viewOf(node).nodes.includes(node)) checkTransferred(site, higherVote(open, effective));
+    if (spec.epochs.viewOf(node).nodes.includes(node)) checkTransferred(replica, higherVote(open, effective));
     if (recorded === null) return;
     const { number } = recorded;
     demand(
@@ -60,20 +60,20 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     );
   },
 
-  'read finished'(spec, site, line) {
+  'read finished'(spec, replica, line) {
     if (line.round === null) return;
-    const round = site.rounds.get(line.round);
+    const round = replica.rounds.get(line.round);
     demand(
       round !== undefined,
       'the round has begun',
       () => `${line.round} never began or has no reads left`,
     );
     round.reads -= 1;
-    if (round.reads === 0) site.rounds.delete(line.round);
+    if (round.reads === 0) replica.rounds.delete(line.round);
     if (line.status === 503) return;
     const vote = votedOrNone(line.vote);
     const content = contentOf(spec, vote, line.total);
-    site.lastRead = content;
+    replica.lastRead = content;
     demand(
       compareVotes(vote, round.floor) >= 0,
       'a read is not stale',
@@ -97,9 +97,9 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     }
   },
 
-  shown(spec, site, line) {
+  shown(spec, replica, line) {
     const vote = votedOrNone(line.vote);
-    const { durableEffective: expected, shown } = site;
+    const { durableEffective: expected, shown } = replica;
     demand(
       compareVotes(vote, shown) >= 0,
       'value never decreases',
@@ -111,7 +111,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
       () => `expected ${nameOf(expected)}`,
     );
     contentOf(spec, vote, line.total);
-    site.shown = vote;
+    replica.shown = vote;
   },
 };
 

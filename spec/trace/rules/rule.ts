@@ -1,12 +1,12 @@
 import type { CounterEvent, NodeEvent } from '../../../src/service/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import type { ClusterSpec, NodeSpec } from '../nodes.ts';
-import type { CounterSpec, Site } from '../state.ts';
+import type { CounterSpec, Replica } from '../state.ts';
 
 /** One rule of the protocol, restated by hand from spec/tla. It throws if a guard does not hold, and otherwise updates the state. */
 export type Rule<E extends CounterEvent['event']> = (
   spec: CounterSpec,
-  site: Site,
+  replica: Replica,
   line: Extract<CounterLine, { readonly event: E }>,
 ) => void;
 

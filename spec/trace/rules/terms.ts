@@ -63,7 +63,7 @@ export const termRules: NodeRules<
     if (term === null || term.isEstablished || compareBallots(term.ballot, ballot) !== 0) return;
     const promised = term.promises.get(node.id) ?? {
       commitPoint,
-      votes: [...node.sites].flatMap(
+      votes: [...node.replicas].flatMap(
         ([
           spec,
           {
@@ -185,7 +185,7 @@ function checkRecovered(leader: NodeSpec, term: Term, from: NodeId): void {
   );
   for (const [spec, vote] of promised.votes)
     demand(
-      compareVotes(spec.site(leader.id).effective, vote) >= 0,
+      compareVotes(spec.replica(leader.id).effective, vote) >= 0,
       'a new leader recovers every open vote',
       () => `${from} holds ${nameOf(vote)} for ${spec.name}`,
     );

@@ -1,13 +1,13 @@
 /** Faults that stay in place. */
 import type { SeededRandom } from '../../../../testbed/random.ts';
 import { describeValue } from '../../journal.ts';
-import { INTACT, type Machine, type Site, type Wire } from './site.ts';
+import { INTACT, type Machine, type MeshCluster, type Wire } from './mesh-cluster.ts';
 
 export const CUT = { maxBytes: 0 };
 
 /** Injects faults, and remembers enough to tell which nodes must keep serving. */
 export class Damage {
-  readonly site: Site;
+  readonly cluster: MeshCluster;
   readonly random: SeededRandom;
   /** The nodes in random order, except that the leader usually comes first. */
   readonly nodes: readonly [Machine, Machine, ...Machine[]];
@@ -16,28 +16,28 @@ export class Damage {
   readonly #sick = new Set<Machine>();
   readonly #broken = new Set<Wire>();
 
-  constructor(site: Site, random: SeededRandom) {
-    this.site = site;
+  constructor(cluster: MeshCluster, random: SeededRandom) {
+    this.cluster = cluster;
     this.random = random;
-    const first = random.chance(0.7) ? site.leader : null;
-    const keyed = site.machines.map((node) => ({ node, key: node === first ? -1 : random.next() }));
+    const first = random.chance(0.7) ? cluster.leader : null;
+    const keyed = cluster.machines.map((node) => ({ node, key: node === first ? -1 : random.next() }));
     this.nodes = keyed.sort((a, b) => a.key - b.key).map(({ node }) => node) as [Machine, Machine];
   }
 
   /** The nodes without a fault that have intact links to a majority of such nodes. */
   get healthy(): Machine[] {
     const well = this.nodes.filter((node) => !this.#sick.has(node));
-    const reach = (a: Machine) => well.filter((b) => !this.#broken.has(this.site.wire(a, b))).length;
+    const reach = (a: Machine) => well.filter((b) => !this.#broken.has(this.cluster.wire(a, b))).length;
     return well.filter((node) => 2 * reach(node) > this.nodes.length);
   }
 
   link(from: Machine, to: Machine, change: Partial<Wire>, isOneWay = this.random.chance(0.4)): void {
-    this.site.world.journal?.note(
+    this.cluster.world.journal?.note(
       `> ${from.node} ${isOneWay ? '>' : '<>'} ${to.node}: ${describeValue(change)}`,
     );
-    this.#broken.add(this.site.wire(from, to)).add(this.site.wire(to, from));
-    if (isOneWay) Object.assign(this.site.wire(from, to), change);
-    else this.site.shape(from, to, change);
+    this.#broken.add(this.cluster.wire(from, to)).add(this.cluster.wire(to, from));
+    if (isOneWay) Object.assign(this.cluster.wire(from, to), change);
+    else this.cluster.shape(from, to, change);
   }
 
   /** `isCut` gets two positions in `nodes`, in ascending order. */
@@ -69,8 +69,14 @@ export class Damage {
 }
 
 /** Runs the process for `runs` milliseconds, then stops it for `stops`, and so on while `isOn`. */
-export function starve(site: Site, { host }: Machine, runs: number, stops: number, isOn = () => true): void {
-  site.every(
+export function starve(
+  cluster: MeshCluster,
+  { host }: Machine,
+  runs: number,
+  stops: number,
+  isOn = () => true,
+): void {
+  cluster.every(
     () => (host.isPaused ? stops : runs),
     () => host.pause(!host.isPaused && isOn()),
   );
@@ -84,11 +90,11 @@ const distant = ({ random }: Damage) => ({ latency: random.between(100, 280) });
 export const FAULTS = {
   'quorum loss': (damage) => damage.cut((a, b) => a !== 1 && b !== 1),
   'constrained election': (damage) => {
-    const { site, nodes } = damage;
+    const { cluster, nodes } = damage;
     // The only node that reaches a majority has missed the latest writes.
-    for (const node of nodes) site.shape(nodes[1], node, CUT);
-    site.runFor(700);
-    for (const node of nodes) site.shape(nodes[1], node, INTACT);
+    for (const node of nodes) cluster.shape(nodes[1], node, CUT);
+    cluster.runFor(700);
+    for (const node of nodes) cluster.shape(nodes[1], node, INTACT);
     damage.cut((a, b) => a === 0 || (a !== 1 && b !== 1));
   },
   chained: (damage) => damage.cut((a, b) => b - a > Math.ceil((damage.nodes.length >> 1) / 2)),
@@ -99,20 +105,20 @@ export const FAULTS = {
   },
   'random cuts': (damage) => damage.cut(() => damage.random.chance(0.4)),
   'cuts and a restart': (damage) => {
-    const { site, random, nodes } = damage;
+    const { cluster, random, nodes } = damage;
     damage.cut((a, b) => b === 1 || (a > 0 && random.chance(0.2)));
-    site.runFor(random.between(0, 1_500));
+    cluster.runFor(random.between(0, 1_500));
     const node = random.pick(nodes);
     node.crash();
-    site.runFor(random.between(0, 300));
+    cluster.runFor(random.between(0, 300));
     node.start();
   },
   'flapping link': (damage) => {
-    const { site, random, nodes } = damage;
+    const { cluster, random, nodes } = damage;
     damage.link(nodes[0], nodes[1], CUT, false);
-    site.every(
+    cluster.every(
       () => random.between(600, 1_200),
-      () => site.shape(nodes[0], nodes[1], site.wire(nodes[0], nodes[1]).maxBytes > 0 ? CUT : INTACT),
+      () => cluster.shape(nodes[0], nodes[1], cluster.wire(nodes[0], nodes[1]).maxBytes > 0 ? CUT : INTACT),
     );
   },
   'narrow link': (damage) => damage.link(damage.nodes[0], damage.nodes[1], narrow(damage)),
@@ -121,7 +127,7 @@ export const FAULTS = {
   distant: (damage) => damage.interfaces(distant(damage)),
   'small packets only': (damage) => damage.interfaces({ maxBytes: 1_400 }),
   starved: (damage) =>
-    damage.minority((node) => starve(damage.site, node, 30, damage.random.between(200, 900))),
+    damage.minority((node) => starve(damage.cluster, node, 30, damage.random.between(200, 900))),
   'slow disk': (damage) =>
     damage.minority(({ host }) => {
       host.diskSlowness = damage.random.between(250, 1_000);
@@ -129,8 +135,8 @@ export const FAULTS = {
   'all equally slow': (damage) => {
     const latency = damage.random.between(25, 50);
     damage.roundTrip = 3 * latency;
-    for (const [a, b] of damage.site.pairs)
-      damage.site.shape(a, b, { latency: latency * damage.random.between(0.7, 1.5) });
+    for (const [a, b] of damage.cluster.pairs)
+      damage.cluster.shape(a, b, { latency: latency * damage.random.between(0.7, 1.5) });
   },
 } satisfies Record<string, (damage: Damage) => void>;
 

@@ -8,7 +8,7 @@ import { keyed, keyOf } from '../../../service/api/cluster.ts';
 import type { AnyPlan, Observer, Report, Simulation } from '../../simulation.ts';
 import { must, Violation } from '../../violation.ts';
 import { rng } from '../../world.ts';
-import { type Machine, Site } from './site.ts';
+import { type Machine, MeshCluster } from './mesh-cluster.ts';
 
 /** The round trips 1–2, 1–3 and 2–3 in milliseconds. */
 const LAYOUTS = [
@@ -31,7 +31,7 @@ function expect(invariant: string, holds: boolean, detail: () => string): void {
 
 /** A cluster across regions. Its clients take turns among counters, so that no write waits for another. */
 class Regions {
-  readonly site: Site;
+  readonly cluster: MeshCluster;
   readonly random: SeededRandom;
   readonly writes: Write[] = [];
   /** The machines that have clients. */
@@ -41,39 +41,41 @@ class Regions {
   /** The longest pause between writes. The invariants cost more with each one, so they are rare outside of `watch`. */
   #pace = 600;
 
-  constructor(site: Site, random: SeededRandom) {
-    [this.site, this.random, this.serving] = [site, random, site.machines];
-    const order = site.machines.map((machine) => ({ machine, key: random.next() }));
+  constructor(cluster: MeshCluster, random: SeededRandom) {
+    [this.cluster, this.random, this.serving] = [cluster, random, cluster.machines];
+    const order = cluster.machines.map((machine) => ({ machine, key: random.next() }));
     const places = order.sort((a, b) => a.key - b.key).map(({ machine }) => machine);
     const layout = random.pick(LAYOUTS);
-    for (const [a, b] of site.pairs) {
+    for (const [a, b] of cluster.pairs) {
       // Further nodes share a region with one of the first three.
       const [from, to] = [places.indexOf(a) % 3, places.indexOf(b) % 3];
-      site.shape(a, b, { latency: from === to ? 0.5 : (layout[from + to - 1] as number) / 2 });
+      cluster.shape(a, b, { latency: from === to ? 0.5 : (layout[from + to - 1] as number) / 2 });
     }
-    site.every(
+    cluster.every(
       () => random.between(0, this.#pace),
       () => this.#write(random.pick(this.serving)),
     );
-    site.every(
+    cluster.every(
       () => 50,
-      () => site.machines.some(({ host }) => host.proc?.core.isLeader) && this.#noteLeader(),
+      () => cluster.machines.some(({ host }) => host.proc?.core.isLeader) && this.#noteLeader(),
     );
   }
 
   roundTrip(a: Machine, b: Machine): number {
-    return a === b ? 0 : 2 * this.site.wire(a, b).latency;
+    return a === b ? 0 : 2 * this.cluster.wire(a, b).latency;
   }
 
   /** The least that a write at `machine` takes if `leader` leads. */
   minimum(machine: Machine, leader: Machine): number {
-    const distances = this.site.machines.map((other) => this.roundTrip(leader, other)).sort((a, b) => a - b);
+    const distances = this.cluster.machines
+      .map((other) => this.roundTrip(leader, other))
+      .sort((a, b) => a - b);
     return this.roundTrip(machine, leader) + (distances[majority(distances.length) - 1] as number);
   }
 
   /** The leader must make the average write about as fast as any of `among` could. */
-  expectBestLeader(among = this.site.machines): void {
-    const { machines, leader } = this.site;
+  expectBestLeader(among = this.cluster.machines): void {
+    const { machines, leader } = this.cluster;
     const mean = (one: Machine) =>
       machines.reduce((sum, machine) => sum + this.minimum(machine, one), 0) / machines.length;
     const isBest = among.includes(leader) && mean(leader) <= Math.min(...among.map(mean)) + 3;
@@ -87,7 +89,7 @@ class Regions {
     during();
     this.#pace = 600;
     const writes = this.writes.slice(from);
-    this.site.runFor(1_500);
+    this.cluster.runFor(1_500);
     for (const { machine, start, took } of writes)
       expect('no failure', took < Infinity, () => `the write at ${machine.node} at ${start} ms`);
     return writes;
@@ -96,7 +98,7 @@ class Regions {
   /** Returns how often the leadership moved meanwhile. */
   movesIn(milliseconds: number): number {
     const before = this.leaders.length;
-    this.site.runFor(milliseconds);
+    this.cluster.runFor(milliseconds);
     return this.leaders.length - before;
   }
 
@@ -104,17 +106,17 @@ class Regions {
   await<T>(begin: (done: (result: T) => void) => void): T {
     const results: T[] = [];
     begin((result) => results.push(result));
-    for (let waited = 0; results.length === 0 && waited < 3_000; waited += 5) this.site.runFor(5);
+    for (let waited = 0; results.length === 0 && waited < 3_000; waited += 5) this.cluster.runFor(5);
     expect('one result', results.length === 1, () => `${results.length} results`);
     return results[0] as T;
   }
 
   #noteLeader(): void {
-    if (this.leaders.at(-1) !== this.site.leader) this.leaders.push(this.site.leader);
+    if (this.leaders.at(-1) !== this.cluster.leader) this.leaders.push(this.cluster.leader);
   }
 
   #write(machine: Machine): void {
-    const { agenda } = this.site;
+    const { agenda } = this.cluster;
     const write = { machine, start: agenda.now, took: Infinity };
     const number = this.writes.push(write);
     const name = `counter ${number % 16}`;
@@ -128,12 +130,12 @@ class Regions {
 }
 
 function distances(regions: Regions): void {
-  const { site } = regions;
-  site.runFor(SETTLED_MS);
+  const { cluster } = regions;
+  cluster.runFor(SETTLED_MS);
   regions.expectBestLeader();
-  const { leader, machines } = site;
+  const { leader, machines } = cluster;
   const accepts = leader.sentAccepts;
-  const writes = regions.watch(() => site.runFor(3_000));
+  const writes = regions.watch(() => cluster.runFor(3_000));
   for (const { machine, took } of writes) {
     const minimum = regions.minimum(machine, leader);
     expect('latency', took <= minimum + 10, () => `${took} ms at ${machine.node}, instead of ${minimum}`);
@@ -149,33 +151,33 @@ function distances(regions: Regions): void {
 
 /** ±50% jitter, and 1% of the frames wait for a retransmission. */
 function jitter(regions: Regions): void {
-  const { site, random } = regions;
-  site.runFor(random.pick([0, SETTLED_MS]));
-  for (const [a, b] of site.pairs) {
-    const { latency } = site.wire(a, b);
+  const { cluster, random } = regions;
+  cluster.runFor(random.pick([0, SETTLED_MS]));
+  for (const [a, b] of cluster.pairs) {
+    const { latency } = cluster.wire(a, b);
     const extra = () => latency * random.between(-0.5, 0.5) + (random.chance(0.01) ? 200 + 2 * latency : 0);
-    site.shape(a, b, { extra });
+    cluster.shape(a, b, { extra });
   }
-  site.runFor(SETTLED_MS);
+  cluster.runFor(SETTLED_MS);
   regions.watch(() => expect('stable leader', regions.movesIn(30_000) === 0, () => 'it moved'), 600);
 }
 
 function rollingRestart(regions: Regions): void {
-  const { site } = regions;
-  site.runFor(SETTLED_MS);
-  const longest = Math.max(...site.pairs.map(([a, b]) => regions.roundTrip(a, b)));
-  for (const machine of site.machines) {
-    const { leader } = site;
-    regions.serving = site.machines.filter((other) => other !== machine);
+  const { cluster } = regions;
+  cluster.runFor(SETTLED_MS);
+  const longest = Math.max(...cluster.pairs.map(([a, b]) => regions.roundTrip(a, b)));
+  for (const machine of cluster.machines) {
+    const { leader } = cluster;
+    regions.serving = cluster.machines.filter((other) => other !== machine);
     const writes = regions.watch(() => {
-      site.runFor(500);
+      cluster.runFor(500);
       regions.await((done) => machine.core.retire(() => done(null)));
-      expect('handover', site.leader !== machine, () => `${machine.node} still leads`);
-      site.runFor(50);
+      expect('handover', cluster.leader !== machine, () => `${machine.node} still leads`);
+      cluster.runFor(50);
       machine.crash();
-      site.runFor(1_000);
+      cluster.runFor(1_000);
       machine.start();
-      site.runFor(7_000);
+      cluster.runFor(7_000);
     });
     for (const { machine: at, took, start } of writes) {
       const limit = regions.minimum(at, leader) + 3 * longest + 50;
@@ -189,105 +191,105 @@ function rollingRestart(regions: Regions): void {
 }
 
 function priorities(regions: Regions): void {
-  const { site, random } = regions;
-  for (const machine of site.machines) {
+  const { cluster, random } = regions;
+  for (const machine of cluster.machines) {
     machine.crash();
     machine.priority = random.pick([0, 1, 1, 7]);
     machine.start();
   }
-  const highest = Math.max(...site.machines.map(({ priority }) => priority));
-  const preferred = site.machines.filter(({ priority }) => priority === highest);
-  site.runFor(SETTLED_MS);
+  const highest = Math.max(...cluster.machines.map(({ priority }) => priority));
+  const preferred = cluster.machines.filter(({ priority }) => priority === highest);
+  cluster.runFor(SETTLED_MS);
   regions.expectBestLeader(preferred);
-  const { leader } = site;
-  regions.serving = site.machines.filter((other) => other !== leader);
+  const { leader } = cluster;
+  regions.serving = cluster.machines.filter((other) => other !== leader);
   // It crashes a second after each time that it takes over.
   let terms = 0;
   for (let waited = 0; waited < 40_000; waited += 100) {
-    site.runFor(100);
+    cluster.runFor(100);
     if (!leader.core.isLeader) continue;
     terms += 1;
-    site.runFor(1_000);
+    cluster.runFor(1_000);
     leader.crash();
-    site.runFor(1_000);
+    cluster.runFor(1_000);
     leader.start();
     waited += 2_000;
   }
-  expect('backoff', terms <= 2 + site.machines.length, () => `${leader.node} led ${terms} times`);
+  expect('backoff', terms <= 2 + cluster.machines.length, () => `${leader.node} led ${terms} times`);
   expect('return', preferred.length > 1 || terms > 1, () => `${leader.node} never led again`);
 }
 
 function operator(regions: Regions): void {
-  const { site, random } = regions;
+  const { cluster, random } = regions;
   const move = (to: Machine | null): MoveResult => {
     const { core } = random.pick(regions.serving);
     const result = regions.await<MoveResult>((done) => core.moveLeader(to?.node ?? null, done));
     if (result !== 'busy') return result;
-    site.runFor(1_000);
+    cluster.runFor(1_000);
     return move(to);
   };
-  site.runFor(random.between(3_000, 8_000));
+  cluster.runFor(random.between(3_000, 8_000));
   regions.watch(() => {
-    for (const target of [random.pick(site.machines), random.pick(site.machines)]) {
+    for (const target of [random.pick(cluster.machines), random.pick(cluster.machines)]) {
       expect(
         'moved',
-        move(target) === 'moved' && site.leader === target,
+        move(target) === 'moved' && cluster.leader === target,
         () => `${target.node} does not lead`,
       );
-      site.runFor(500);
+      cluster.runFor(500);
       expect('pinned', regions.movesIn(7_000) === 0, () => `${target.node} lost the leadership`);
     }
     expect('unpinned', move(null) === 'moved', () => 'it is still pinned');
-    site.runFor(SETTLED_MS);
+    cluster.runFor(SETTLED_MS);
   });
   regions.expectBestLeader();
-  const down = random.pick(site.machines.filter((one) => one !== site.leader));
-  regions.serving = site.machines.filter((one) => one !== down);
+  const down = random.pick(cluster.machines.filter((one) => one !== cluster.leader));
+  regions.serving = cluster.machines.filter((one) => one !== down);
   down.crash();
-  site.runFor(1_000);
+  cluster.runFor(1_000);
   expect('unfit', move(down) === 'unfit', () => `${down.node} was nominated`);
 }
 
 /** A nominee freezes, and reads its nomination after the operator has given up and chosen another node. */
 function frozenNominee(regions: Regions): void {
-  const { site, random } = regions;
-  site.runFor(SETTLED_MS);
-  const frozen = random.pick(site.machines.filter((one) => one !== site.leader));
-  const chosen = random.pick(site.machines.filter((one) => one !== site.leader && one !== frozen));
+  const { cluster, random } = regions;
+  cluster.runFor(SETTLED_MS);
+  const frozen = random.pick(cluster.machines.filter((one) => one !== cluster.leader));
+  const chosen = random.pick(cluster.machines.filter((one) => one !== cluster.leader && one !== frozen));
   const move = (to: Machine | null) =>
     regions.await<MoveResult>((done) => chosen.core.moveLeader(to?.node ?? null, done));
   regions.serving = [chosen];
   frozen.host.pause(true);
-  const since = site.agenda.now;
+  const since = cluster.agenda.now;
   expect('timeout', move(frozen) === 'timed out', () => `${frozen.node} has confirmed`);
   // A real node was given up after 410 ms, and still accepted its nomination 100 ms later.
   expect(
     'lapse',
-    site.agenda.now - since >= 1_000,
-    () => `the move failed after ${site.agenda.now - since} ms`,
+    cluster.agenda.now - since >= 1_000,
+    () => `the move failed after ${cluster.agenda.now - since} ms`,
   );
   expect('moved', move(chosen) === 'moved', () => `${chosen.node} does not lead`);
-  site.runFor(random.pick([0, 0, 100, 1_500]));
+  cluster.runFor(random.pick([0, 0, 100, 1_500]));
   frozen.host.pause(false);
-  site.runFor(3_000);
-  const isPinned = site.leader === chosen && chosen.core.stats.isPinned;
+  cluster.runFor(3_000);
+  const isPinned = cluster.leader === chosen && chosen.core.stats.isPinned;
   expect('pinned', isPinned, () => `${chosen.node} lost the leadership`);
 }
 
 /** Moves by an operator don't count against the node with the priority. */
 function repeatedMoves(regions: Regions): void {
-  const { site, random } = regions;
-  const [preferred, other] = [site.machines[1], site.machines[2]] as [Machine, Machine];
+  const { cluster, random } = regions;
+  const [preferred, other] = [cluster.machines[1], cluster.machines[2]] as [Machine, Machine];
   preferred.crash();
   preferred.priority = 1;
   preferred.start();
-  site.runFor(random.between(8_000, 9_000));
+  cluster.runFor(random.between(8_000, 9_000));
   for (let round = 0; round < 3; round += 1) {
     for (const node of [other.node, null]) regions.await((done) => other.core.moveLeader(node, done));
-    site.runFor(5_000);
+    cluster.runFor(5_000);
     expect(
       'return',
-      site.leader === preferred,
+      cluster.leader === preferred,
       () => `${preferred.node} does not lead after ${round + 1} moves`,
     );
   }
@@ -295,21 +297,21 @@ function repeatedMoves(regions: Regions): void {
 
 /** One operator unpins the leader while another moves the leadership. In either order, the new leader stays. */
 function concurrentUnpin(regions: Regions): void {
-  const { site, random } = regions;
-  site.runFor(SETTLED_MS);
-  const best = site.leader;
-  const pinned = random.pick(site.machines.filter((one) => one !== best));
+  const { cluster, random } = regions;
+  cluster.runFor(SETTLED_MS);
+  const best = cluster.leader;
+  const pinned = random.pick(cluster.machines.filter((one) => one !== best));
   regions.await((done) => pinned.core.moveLeader(pinned.node, done));
-  site.runFor(1_000);
+  cluster.runFor(1_000);
   const [mover, unpinner] = random.chance(0.5)
     ? [pinned, best]
-    : [best, site.machines.find((one) => one !== best && one !== pinned)];
+    : [best, cluster.machines.find((one) => one !== best && one !== pinned)];
   const moves = regions.leaders.length;
   mover.core.moveLeader(best.node, () => {});
-  site.runFor(random.between(0, regions.roundTrip(best, pinned) / 2));
+  cluster.runFor(random.between(0, regions.roundTrip(best, pinned) / 2));
   unpinner?.core.moveLeader(null, () => {});
-  site.runFor(2_500);
-  const isKept = site.leader === best && regions.leaders.length === moves + 1;
+  cluster.runFor(2_500);
+  const isKept = cluster.leader === best && regions.leaders.length === moves + 1;
   expect('unpin', isKept, () => `${pinned.node} got the leadership back`);
 }
 
@@ -337,10 +339,10 @@ function draw(seed: number): PlacementPlan {
 
 function run({ seed, scenario }: PlacementPlan, { log }: Observer = {}): Report {
   const random = rng(seed, 'placement');
-  const site = new Site(seed, random.pick([3, 3, 3, 5]), log);
+  const cluster = new MeshCluster(seed, random.pick([3, 3, 3, 5]), log);
   return must('no exceptions', () => {
-    SCENARIOS[scenario](new Regions(site, random));
-    const { agenda, machines } = site;
+    SCENARIOS[scenario](new Regions(cluster, random));
+    const { agenda, machines } = cluster;
     return {
       seed,
       nodes: machines.length,

@@ -9,7 +9,7 @@ import { readSnapshot } from '../../snapshot.ts';
 import { must, Violation } from '../../violation.ts';
 import { rng } from '../../world.ts';
 import { Damage, FAULTS, type FaultName } from './faults.ts';
-import { type Machine, Site } from './site.ts';
+import { type Machine, MeshCluster } from './mesh-cluster.ts';
 
 /** Milliseconds from the fault until the promise applies, and for which it is then checked. */
 const [GRACE_MS, CHECKED_MS] = [5_000, 1_500];
@@ -28,15 +28,15 @@ interface Call {
 /** Every write adds 1 to the same counter. */
 class Clients {
   readonly calls: Call[] = [];
-  readonly #site: Site;
+  readonly #cluster: MeshCluster;
   readonly #writes = { started: 0n, acknowledged: 0n };
 
-  constructor(site: Site) {
-    this.#site = site;
+  constructor(cluster: MeshCluster) {
+    this.#cluster = cluster;
   }
 
   call(machine: Machine, kind: Call['kind']): void {
-    const { agenda, journal } = this.#site.world;
+    const { agenda, journal } = this.#cluster.world;
     const call = { machine, kind, start: agenda.now, end: Infinity, hasFailed: false };
     const id = `call ${this.calls.push(call)}`;
     journal?.note(`${id}: ${kind} at ${machine.node}`);
@@ -104,9 +104,9 @@ function run(plan: PartialPlan, { log }: Observer = {}, pinned: Step[] = []): Re
   const { seed, fault, scenario } = plan;
   const [random, requests] = [rng(scenario, 'partial'), rng(scenario, 'clients')];
   const size = random.pick([...(fault === 'ring' ? [] : [3, 3, 3, 3, 3]), 5, 5, random.pick([4, 5, 7])]);
-  const site = new Site(seed, size, log);
-  const { agenda, machines } = site;
-  const clients = new Clients(site);
+  const cluster = new MeshCluster(seed, size, log);
+  const { agenda, machines } = cluster;
+  const clients = new Clients(cluster);
   const send = (machine: Machine, kind: Call['kind']) => {
     if (plan.isPinned && !plan.steps.some(({ at, node }) => at === agenda.now && node === machine.node))
       return;
@@ -115,24 +115,24 @@ function run(plan: PartialPlan, { log }: Observer = {}, pinned: Step[] = []): Re
   };
   return must('no exceptions', () => {
     let pace = 400;
-    site.every(
+    cluster.every(
       () => random.between(0, pace),
       () => send(requests.pick(machines), requests.pick(KINDS)),
     );
     // This is not a step, because there is no leader without a first write.
     clients.call(random.pick(machines), 'add');
-    site.runFor(random.between(1_000, 1_300));
-    const damage = new Damage(site, random);
+    cluster.runFor(random.between(1_000, 1_300));
+    const damage = new Damage(cluster, random);
     FAULTS[fault](damage);
     const { healthy, roundTrip } = damage;
-    site.world.journal?.note(`> ${fault}; healthy: ${healthy.map(({ node }) => node).join(' ')}`);
+    cluster.world.journal?.note(`> ${fault}; healthy: ${healthy.map(({ node }) => node).join(' ')}`);
     const [faultAt, from] = [agenda.now, agenda.now + GRACE_MS];
     const where = (machine: Machine) => `${machine.node} of ${machines.length} (${fault})`;
-    site.runFor(GRACE_MS);
+    cluster.runFor(GRACE_MS);
     pace = 150;
     const terms = healthy.map(({ core }) => core.stats.term);
     for (const machine of healthy) send(machine, 'export');
-    site.runFor(CHECKED_MS);
+    cluster.runFor(CHECKED_MS);
     // An export also waits for an advance and a lazy flush.
     const isLate = ({ kind, start, end }: Call) =>
       Math.min(end, agenda.now) - start > (kind === 'export' ? 400 : 80) + 12 * roundTrip;

@@ -16,7 +16,7 @@ const PREFIX = 'quorate-harness-';
 /** The unit of `stat.blocks`, in bytes. */
 const BLOCK = 512;
 
-export interface SiteOptions {
+export interface DeploymentOptions {
   /** Defaults to true. */
   readonly isTraced?: boolean;
   /** Whether the cluster lists its nodes by names, which `nameServer` resolves. Defaults to false. */
@@ -26,14 +26,14 @@ export interface SiteOptions {
 }
 
 /** The environment for one scenario: a freshly extracted tarball, a network, and one instance per namespace. */
-export class Site {
+export class Deployment {
   readonly network: Network;
   readonly instances: readonly Instance[];
   readonly nameServer = new NameServer();
   readonly #directory: string;
   readonly #isTraced: boolean;
 
-  private constructor(size: number, directory: string, options: Required<SiteOptions>) {
+  private constructor(size: number, directory: string, options: Required<DeploymentOptions>) {
     this.#directory = directory;
     this.#isTraced = options.isTraced;
     this.network = new Network(size);
@@ -46,19 +46,19 @@ export class Site {
   static async create(
     tarball: string,
     size: number,
-    { isTraced = true, usesNames = false, env = {} }: SiteOptions = {},
-  ): Promise<Site> {
+    { isTraced = true, usesNames = false, env = {} }: DeploymentOptions = {},
+  ): Promise<Deployment> {
     await removeLeftovers();
     const directory = await mkdtemp(join(tmpdir(), `${PREFIX}${process.pid}-`));
-    const site = new Site(size, directory, { isTraced, usesNames, env });
+    const deployment = new Deployment(size, directory, { isTraced, usesNames, env });
     try {
-      await site.#prepare(tarball);
-      if (usesNames) await site.#serveNames();
+      await deployment.#prepare(tarball);
+      if (usesNames) await deployment.#serveNames();
     } catch (error) {
-      await site.remove();
+      await deployment.remove();
       throw error;
     }
-    return site;
+    return deployment;
   }
 
   /** Starts `instances`, and configures them with the list of `members`. */
@@ -138,7 +138,7 @@ export class Site {
     return readFile(instance.logFile, 'utf8').catch(() => '');
   }
 
-  /** Removes the whole site, in any state. So does an exit of this process. */
+  /** Removes the whole deployment, in any state. So does an exit of this process. */
   async remove(): Promise<void> {
     await this.#kill();
     this.#discard();
@@ -178,7 +178,7 @@ export class Site {
   };
 }
 
-/** Removes the sites that killed processes have left behind. */
+/** Removes the deployments that killed processes have left behind. */
 async function removeLeftovers(): Promise<void> {
   for (const name of await readdir(tmpdir())) {
     const pid = name.startsWith(PREFIX) ? name.slice(PREFIX.length).split('-')[0] : undefined;
@@ -199,7 +199,7 @@ function instanceOf(
   id: number,
   network: Network,
   directory: string,
-  { isTraced, usesNames, env }: Required<SiteOptions>,
+  { isTraced, usesNames, env }: Required<DeploymentOptions>,
 ): Instance {
   return new Instance({
     id,

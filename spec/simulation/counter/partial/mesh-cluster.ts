@@ -216,7 +216,7 @@ export class Machine {
   }
 }
 
-export class Site {
+export class MeshCluster {
   readonly world: CounterWorld;
   readonly agenda = new EventQueue();
   readonly machines: readonly Machine[];

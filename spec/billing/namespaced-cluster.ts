@@ -9,7 +9,7 @@ import { LIMITS, OTHER_FIELDS, type PlanName } from './verdict.ts';
 export const FAULTS = ['kill', 'partition', 'pause'] as const;
 const IDS = [1, 2, 3];
 
-export class SiteNode extends NodeProcess {
+export class NamespacedNode extends NodeProcess {
   readonly host: string;
   readonly #before: string;
 
@@ -31,15 +31,15 @@ export class SiteNode extends NodeProcess {
   }
 }
 
-export class Site {
-  readonly nodes: readonly SiteNode[];
+export class NamespacedCluster {
+  readonly nodes: readonly NamespacedNode[];
   readonly #network = new Network(IDS.length);
   readonly #directory: string;
   #offset = 0;
 
   constructor(directory: string) {
     this.#directory = directory;
-    this.nodes = IDS.map((id) => new SiteNode(id, this.#network, directory));
+    this.nodes = IDS.map((id) => new NamespacedNode(id, this.#network, directory));
   }
 
   /** What the nodes' wall clocks show. */
@@ -61,7 +61,7 @@ export class Site {
   }
 
   /** Retries a usage report until it succeeds, and returns its lines. */
-  report(node: SiteNode, query: string): Promise<string[]> {
+  report(node: NamespacedNode, query: string): Promise<string[]> {
     return eventually(`node ${node.id} reports ${query}`, async () => {
       const { status, body } = await node.request('GET', `/usage?unit=month&format=ndjson&${query}`);
       return status === 200 ? body.split('\n').slice(0, -1) : null;
@@ -83,7 +83,7 @@ export class Site {
   }
 
   /** Returns a function that ends the fault. */
-  async inject(fault: (typeof FAULTS)[number], node: SiteNode): Promise<() => Promise<void>> {
+  async inject(fault: (typeof FAULTS)[number], node: NamespacedNode): Promise<() => Promise<void>> {
     if (fault === 'kill') {
       await node.stop('SIGKILL');
       return () => node.start();

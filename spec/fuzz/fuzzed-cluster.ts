@@ -22,7 +22,7 @@ const LATE_SHARE = 0.01;
 
 export type Finding = readonly [holds: boolean, text: string];
 
-export class Site {
+export class FuzzedCluster {
   readonly name: string;
   readonly tap: Tap;
   readonly #cluster: ProcessCluster;
@@ -49,7 +49,7 @@ export class Site {
 
   static with<T>(
     { name, flags = [], tokens }: { name: string; flags?: readonly string[]; tokens?: Tokens },
-    use: (site: Site) => Promise<T>,
+    use: (fuzzed: FuzzedCluster) => Promise<T>,
   ): Promise<T> {
     const all = (port: number) => [
       '--redis',
@@ -66,16 +66,16 @@ export class Site {
         const [first, second, node] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
         // The tap has the highest port, so the other nodes dial their links through it.
         const tap = await Tap.before(portOf(node));
-        const site = new Site(name, cluster, node, tap, tokens);
+        const fuzzed = new FuzzedCluster(name, cluster, node, tap, tokens);
         try {
           await cluster.configure(
             tokens?.admin,
             JSON.stringify({ actors: [first.node, second.node, tap.address] }),
           );
-          await site.#record();
-          return await use(site);
+          await fuzzed.#record();
+          return await use(fuzzed);
         } finally {
-          site.#client.close();
+          fuzzed.#client.close();
           tap.close();
         }
       },
