@@ -11,6 +11,7 @@ import { Quorate } from '../../clients/js/src/quorate.ts';
 import { eventually, freePorts, ProcessCluster, toleratePauses } from '../../testbed/cluster/processes.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { blocksOf } from '../markdown.ts';
+import { needing } from '../needs.ts';
 import { CLIENTS, hasGo } from './toolchains.ts';
 
 toleratePauses();
@@ -21,7 +22,7 @@ test.after.always(() => cluster.dispose());
 const nodes = cluster.nodes.map(({ url }) => url);
 const env = { ...process.env, QUORATE_NODES: nodes.join() };
 
-const goTest = hasGo ? test.serial : test.serial.skip;
+const goTest = needing({ Go: hasGo }, test.serial);
 const readme = readFileSync(join(CLIENTS, 'go/README.md'), 'utf8');
 const blocks = blocksOf(readme, 'go');
 const [first = '', server = ''] = blocks.filter((block) => block.startsWith('package main'));

@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
 import { type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { needing, succeeds } from '../needs.ts';
 
 const RUNTIMES = { node: [], deno: ['run', '--no-config', '--allow-net'], bun: [] };
 const ENV = { ...process.env, NO_PROXY: '127.0.0.1', no_proxy: '127.0.0.1', DENO_NO_UPDATE_CHECK: '1' };
@@ -21,14 +22,14 @@ const observer = new Quorate({ nodes: urls.slice(1), ...PATIENT });
 /** Resolves to `ok` or to the name of the error. */
 type Call = (options: QuorateOptions, method: keyof Quorate, ...args: unknown[]) => Promise<string>;
 
-const isInstalled = (runtime: string) => spawnSync(runtime, ['--version']).status === 0;
+const needsOf = (runtime: string) => ({ [runtime]: succeeds(runtime, '--version') });
 
 function onEachRuntime(
   title: string,
   body: (t: ExecutionContext, call: Call, prefix: string) => Promise<void>,
 ) {
   for (const [runtime, flags] of Object.entries(RUNTIMES)) {
-    (isInstalled(runtime) ? test.serial : test.serial.skip)(`${runtime}: ${title}`, (t) => {
+    needing(needsOf(runtime), test.serial)(`${runtime}: ${title}`, (t) => {
       const child = spawn(runtime, [...flags, join(import.meta.dirname, 'remote.ts')], {
         env: ENV,
         stdio: ['pipe', 'pipe', 'inherit'],
@@ -47,17 +48,14 @@ function onEachRuntime(
 // Bun 1.3.14 and 1.4.0 drop the type once `body` is read.
 // Deno 2.9.6 drops the length.
 for (const [runtime, flags] of Object.entries({ bun: [], deno: ['run', '--no-lock', '--allow-net'] }))
-  (isInstalled(runtime) ? test : test.skip)(
-    `${runtime}: a text keeps its type and length behind a middleware`,
-    (t) => {
-      const args = [...flags, join(import.meta.dirname, 'text-server.ts')];
-      const { stdout, stderr } = spawnSync(runtime, args, { env: ENV });
-      t.is(`${stdout}${stderr}`, 'text/plain 5 left hello\n'.repeat(2));
-    },
-  );
+  needing(needsOf(runtime), test)(`${runtime}: a text keeps its type and length behind a middleware`, (t) => {
+    const args = [...flags, join(import.meta.dirname, 'text-server.ts')];
+    const { stdout, stderr } = spawnSync(runtime, args, { env: ENV });
+    t.is(`${stdout}${stderr}`, 'text/plain 5 left hello\n'.repeat(2));
+  });
 
 for (const [runtime, flags] of Object.entries(RUNTIMES))
-  (isInstalled(runtime) ? test : test.skip)(
+  needing(needsOf(runtime), test)(
     `${runtime}: a hold that cannot be voided does not keep the process alive`,
     (t) => {
       const args = [...flags, join(import.meta.dirname, 'abandoned-job.ts')];

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { createDirectory } from '../../consensus/store/temporary.ts';
+import { needing } from '../../needs.ts';
 import { CLIENTS, hasGo } from '../toolchains.ts';
 import { testBilling } from './runner.ts';
 
@@ -12,7 +13,8 @@ const hasFrameworks = ['labstack/echo', 'go-chi/chi'].every((one) =>
   existsSync(`${DEBIAN}/src/github.com/${one}`),
 );
 
-if (!hasGo || !hasFrameworks) test.skip('Go bills by the table (needs go, echo and chi)', () => {});
+if (!hasGo || !hasFrameworks)
+  needing({ Go: hasGo, "Debian's echo and chi": hasFrameworks }, test)('Go bills by the table', () => {});
 else {
   const directory = await createDirectory();
   // Debian's packages are for GOPATH mode.

@@ -13,6 +13,7 @@ import {
   ProcessCluster,
 } from '../../../testbed/cluster/processes.ts';
 import { SeededRandom } from '../../../testbed/random.ts';
+import { needing } from '../../needs.ts';
 import { Network } from '../checker/network.ts';
 import { startProxy } from '../checker/proxy.ts';
 import { hasGo, PYTHON, PYTHON_ENV } from '../toolchains.ts';
@@ -27,11 +28,12 @@ function ownDrivers(): Record<string, Driver> {
   const drivers: Record<string, Driver> = {
     JavaScript: new Driver(`'${process.execPath}' '${sources}/javascript.ts'`),
   };
-  if (PYTHON === null) test.skip('the Python client passes the scenarios (needs httpx)', () => {});
+  if (PYTHON === null)
+    needing({ 'Python 3.10': false }, test)('the Python client passes the scenarios', () => {});
   else
     for (const mode of ['threads', 'asyncio'])
       drivers[`Python with ${mode}`] = new Driver(`'${PYTHON}' '${sources}/python.py' ${mode}`, PYTHON_ENV);
-  if (!hasGo) test.skip('the Go client passes the scenarios (needs go)', () => {});
+  if (!hasGo) needing({ Go: false }, test)('the Go client passes the scenarios', () => {});
   else {
     execFileSync('go', ['build', '-buildvcs=false', '-o', join(directory, 'driver')], {
       cwd: join(sources, 'go'),
