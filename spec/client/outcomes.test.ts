@@ -1,5 +1,7 @@
 /** Which error each sequence of responses becomes. A definite error must be true for every attempt. */
+
 import test from 'ava';
+import { Quorate } from '../../clients/js/src/quorate.ts';
 import { RateLimiterQuorate } from '../../clients/js/src/rate-limiter-flexible.ts';
 import { counted, failed, problem, type Responder, respondingWith } from './scripted.ts';
 
@@ -98,6 +100,20 @@ test("addAll starts over with a new key after an abort, but never replaces a cal
     name: 'Contention',
     code: 'request-aborted',
   });
+});
+
+test('addAll shortens the retention of its key, except once an attempt is in doubt', async (t) => {
+  const retentions: unknown[] = [];
+  const quorate = new Quorate({
+    nodes: ['http://a'],
+    async fetch(_, init) {
+      if (retentions.push(new Headers(init?.headers).get('Idempotency-TTL')) === 1)
+        throw new TypeError('lost');
+      return Response.json({ counters: [] }, { headers: { 'Counter-Outcome': 'counted' } });
+    },
+  });
+  await quorate.addAll(COUNTERS);
+  t.deepEqual(retentions, ['120000ms', null]);
 });
 
 test('consume does not throw NotCounted if it counted its points and then failed to block the key', async (t) => {

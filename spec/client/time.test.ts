@@ -850,6 +850,17 @@ test.serial(
   },
 );
 
+test.serial('a lone caller moves to the leader only for as long as it is busy', async (t) => {
+  const { quorate, world, tried, preferred } = regions({ a: 1, b: 1, c: 1 });
+  world.farthest = 0;
+  const busy = async () => {
+    for (let at = 0; at < 300; at += 1) await quorate.add(`${at}`);
+  };
+  t.deepEqual((await tried(busy)).slice(-20), Array(20).fill('c'));
+  now += 2_000;
+  t.is(await preferred(), 'abc');
+});
+
 test.serial('a near node that comes up later is found', async (t) => {
   const { world, preferred } = regions({ a: Infinity, b: 20, c: 100 });
   t.is(await preferred(), 'b');

@@ -98,8 +98,12 @@ export const MAX_BATCHED_LENGTH = 4_096;
 /** While a node has this many batches in flight, calls gather for the next one, but for no longer than the delay. */
 export const BATCHES_IN_FLIGHT = 2;
 export const MAX_BATCH_DELAY_MS = 20;
-/** How long writes prefer the leader after its latest batch. Lone calls gain little there, so they soon spread out again. */
+/**
+ * How long writes prefer the leader after it has served a batch, or this many requests within that time. They save a hop there,
+ * but the calls of a client that is seldom busy stay spread out, which leaves the leader less to parse.
+ */
 export const LEADER_MS = 1_000;
+export const LEADER_REQUESTS = 32;
 /** How long requests go alone to a node that has turned a batch away. */
 export const BATCH_RETRY_MS = 5_000;
 /**

@@ -9,6 +9,7 @@ import {
   BATCHES_IN_FLIGHT,
   COOLDOWN_MS,
   LEADER_MS,
+  LEADER_REQUESTS,
   MAX_ATTEMPTS_IN_FLIGHT,
   MAX_BATCH,
   MAX_BATCH_DELAY_MS,
@@ -83,11 +84,11 @@ export class Node implements Destination {
   staleUntil = 0;
   /** After shedding a request, the node is tried after those with room until this time, which its Retry-After sets. */
   overloadedUntil = 0;
-  /** After serving a batch as the leader, the node is tried first for writes until this time. */
+  /** After serving a batch or many requests as the leader, the node is tried first for writes until this time. */
   leaderUntil = 0;
   /** Its round trip to its farthest peer, as of its latest 200. Null before that, and after it has failed a survey. */
   farthestMs: number | null = null;
-  /** As of its latest 200. Within a data center, only the response to a batch reports it. */
+  /** As of its latest 200. Within a data center, only the response to a batch or a sequence reports it. */
   isLeader = false;
   readonly adaptiveTimeout: AdaptiveTimeout | null;
   readonly #budget: RetryBudget;
@@ -98,6 +99,8 @@ export class Node implements Destination {
   readonly #alone = new Backlog<Queued>(1);
   /** When the newest attempt that it has served was sent. */
   #servedSentAt = -Infinity;
+  /** How many responses it has sent as the leader, and since when. */
+  #led = { requests: 0, since: 0 };
   /** No batches are sent until this time. Its proxy may allow them by then. */
   #aloneUntil = 0;
   /** It takes no backlog of other nodes until this time. Its quick rejections would always leave room for more. */
@@ -199,6 +202,10 @@ export class Node implements Destination {
   served(headers: ReplyHeaders): void {
     this.farthestMs = Number(headers.get('Quorate-Distance-Ms')) || 0;
     this.isLeader = headers.get('Quorate-Leader') !== null;
+    if (!this.isLeader || ++this.#led.requests < LEADER_REQUESTS) return;
+    const now = performance.now();
+    if (now - this.#led.since < LEADER_MS) this.leaderUntil = now + LEADER_MS;
+    this.#led = { requests: 0, since: now };
   }
 
   observe(attempt: Item['attempt'], status: number, headers: ReplyHeaders): void {

@@ -298,6 +298,7 @@ export class Quorate {
     });
     return forMany(
       requests,
+      this.#timeoutMs,
       (request) => this.#add(request),
       ({ target }, { message }) => {
         const reason = `it was not sent, because earlier counters had failed: ${message}`;
@@ -390,6 +391,7 @@ export class Quorate {
     const reads = arrayOf(names).map((name) => ({ name, path: `${pathOf(name)}/consistent_value` }));
     return forMany(
       reads,
+      this.#timeoutMs,
       ({ name, path }) => this.#reads.entry(name, path),
       (_, cause) => cause,
     );

@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { ConfigRequest } from '../../../src/consensus/membership/results.ts';
+import { uuidAt } from '../../../testbed/uuids.ts';
 import { ask, serve } from './harness.ts';
 
 test('POST /config normalizes addresses and preserves their order', async (t) => {
@@ -111,6 +112,14 @@ test('across regions, only the leader sends Quorate-Leader', async (t) => {
     const { port } = await serve(t, { isLeader, farthest: 10 });
     t.is('quorate-leader' in (await ask(port, 'GET', '/readyz')).headers, isLeader);
   }
+});
+
+test('within a data center, only a write with a sequence gets Quorate-Leader', async (t) => {
+  const { port } = await serve(t, { isLeader: true, clock: { now: Date.now() } });
+  const leaderOf = async (headers = {}) =>
+    (await ask(port, 'POST', '/counter/a', { headers, body: '1' })).headers['quorate-leader'];
+  t.is(await leaderOf(), undefined);
+  t.is(await leaderOf({ 'Idempotency-Sequence': `${uuidAt(Date.now(), 1)}/1` }), 'true');
 });
 
 test('/readyz returns 200 or 503 with a reason', async (t) => {

@@ -20,7 +20,7 @@ import { parseQuery } from './query.ts';
 import { type Respond, respond } from './response.ts';
 import { type App, type ClientSocket, type FastRoute, isWrite, type RawRequest } from './route.ts';
 import { matchOf, routesAt, unrouted } from './router.ts';
-import { withRouting } from './routing-headers.ts';
+import { needsRouting, withRouting } from './routing-headers.ts';
 import { isRead, targetOf } from './target.ts';
 
 export interface AppOptions extends Api {
@@ -82,8 +82,9 @@ export function createHandler(options: AppOptions): Handler {
   return {
     serve: createKoa(app, browsers, options).callback(),
     serveFast: (request, done, socket) => {
-      const send: Respond =
-        service.farthest === 0 ? done : (response) => done(withRouting(service, response));
+      const send: Respond = needsRouting(service, request.fields.headers)
+        ? (response) => done(withRouting(service, request.fields.headers, response))
+        : done;
       dispatchFast(app, request, send, onError, socket);
     },
     gate,
@@ -120,7 +121,11 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
       if (match === null) return await next();
       const response = await dispatch(app, match, ctx, bodyTimeoutMs);
       if (response === null) ctx.respond = false;
-      else respond(ctx, withRouting(app.service, isWrite(match.route) ? response : forReader(response)));
+      else
+        respond(
+          ctx,
+          withRouting(app.service, ctx.req.headers, isWrite(match.route) ? response : forReader(response)),
+        );
     } catch (error) {
       // A body that arrived with the headers isn't parsed yet, and responding before that would close the connection.
       await Promise.resolve();

@@ -123,7 +123,7 @@ const HEADERS = {
     minimum: 1,
   }),
   'Quorate-Leader': header(
-    'Marks the leader, where writes cost the least: on a batch, and on a 200 across regions.',
+    'Marks the leader, where writes cost the least: on a batch, and on a 200 across regions or for a sequence.',
     {
       const: 'true',
     },
