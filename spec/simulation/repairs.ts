@@ -53,7 +53,8 @@ export class Repairs {
     const { agenda, history, journal, nodes, spares } = this.#world;
     const host = this.#cluster.host(node);
     const { disk: kept } = host;
-    if (host.isWiped) return;
+    // The new store of a founder that nobody has met is invited like the founder itself, which isn't simulated.
+    if (host.isWiped || !this.#isKnown(node)) return;
     history.count('damaged');
     if (this.#repairs.some(({ isReplaced }) => !isReplaced)) history.count('damaged before a replacement');
     else if (!this.#cluster.members.every((one) => this.#hasCopied(one)))
@@ -122,6 +123,12 @@ export class Repairs {
     const { nodes, history } = this.#world;
     const firstAt = (address: string) => nodes.filter((node) => this.#cluster.host(node).address === address);
     return history.latest?.before.flatMap(({ id, address }) => id ?? firstAt(address)) ?? [];
+  }
+
+  /** Whether the store of `node` has the IDs of all voters, which it learns only once they have learned its own. */
+  #isKnown(node: NodeId): boolean {
+    const { membership } = this.#cluster.host(node).disk;
+    return membership !== null && membersOf(membership).voters.every(({ id }) => id !== null);
   }
 
   #isIntact(node: NodeId): boolean {

@@ -42,6 +42,21 @@ test('each of three nodes replaces itself in turn, and the old IDs are forgotten
   t.is(await b.ask('/counter/a/consistent_value?nodes=all'), '200 8');
 });
 
+test('a damaged founder that no peer has met says how to join', async (t) => {
+  const [a, b, c] = await machines(t, 0);
+  cut(c, a, b);
+  for (const machine of [a, b, c]) await machine.configure([a, b, c]);
+  await c.damage();
+  heal(a, b, c);
+  await c.start();
+  await eventually('it gives advice', async () =>
+    /never met .* move both of its data directories/.exec(c.log),
+  );
+  c.predecessor = undefined;
+  await c.startOn();
+  await t.notThrowsAsync(repaired(c));
+});
+
 test('a store with pending increments stays a departing node', async (t) => {
   const [a, b, c] = await machines(t, 3);
   cut(c, a, b);

@@ -214,6 +214,12 @@ export function replaceableVoter(core: LocalNode, id: NodeId): KnownNode | Confi
   const { membership } = core.members;
   const { voters } = membersOf(membership);
   const voter = voters.find(({ name }) => name === id);
+  // In the first epoch, a founder that no node has met has no ID that a change could replace.
+  if (voter === undefined && membership.configuration.epoch === 1 && voters.some((one) => one.id === null))
+    return conflict(
+      `${membership.address} has never met the damaged store ${id}. Once all other nodes are connected and this is still so, stop that node, ` +
+        'move both of its data directories elsewhere, and start it again',
+    );
   if (voter === undefined)
     return conflict(
       `the damaged store ${id} is not a voter. If the node has lost its data since it was repaired, run: quorate members replace ADDRESS ADDRESS --forget`,
