@@ -28,7 +28,9 @@ export interface Change {
   readonly expires?: Time | null;
 }
 
-export const timeOf = (time: Time) => `${instant(new Date(time).getTime(), 'UTC')} UTC`;
+/** It rounds down, so that `--at` with a printed time never selects a backup from after the change. */
+export const timeOf = (time: Time) =>
+  `${instant(1_000 * Math.floor(new Date(time).getTime() / 1_000), 'UTC')} UTC`;
 const amountOf = (amount: Amount = '0') => digits(`${amount}`);
 
 export const GRANT_HEADINGS = ['Grant', 'Granted', 'Amount', 'Used', 'Expired', 'Revoked', 'Left', 'Expires'];

@@ -285,3 +285,13 @@ test.serial('after a bring-back and a redelivery, a customer equals one who was 
     }
   }
 });
+
+test.serial('a backup from after the erase names the time that brings the customer back', async (t) => {
+  const site = await customerSite(t);
+  await site.send('POST api:acme', '9');
+  await site.send('DELETE api:acme?erase');
+  site.pass(1_000);
+  await site.send('POST api:acme', '1');
+  await site.import(await site.backUp(), { counter: ['api:acme'] });
+  t.regex(printed.join('\n'), /"api:acme" was erased at \S+, before this backup\..* --at \S+Z$/m);
+});

@@ -148,11 +148,11 @@ function adviceToRestore(directory: string, { contents }: Checked): Advice {
       : 'If half or more of the nodes are damaged,';
   return [
     [
-      `${cause} the cluster needs a restore. Stop all nodes, and export what each one can still read:`,
+      `${cause} the cluster needs a restore. Stop all nodes, and export what each one can still read, to a file of its own:`,
       `quorate export --data ${directory} --output left.ndjson`,
     ],
     [
-      'Then start them with empty data directories, and restore the latest export or backup (see docs/operations.md#half-of-the-nodes-are-damaged):',
+      'Then start them with empty data directories, and name all exports and the location of your backups in one restore (see docs/operations.md#half-of-the-nodes-are-damaged):',
       `quorate restore left.ndjson --members ${others === null ? 'ADDRESSES' : [self, ...others].sort().join(',')}`,
     ],
   ];

@@ -1,8 +1,13 @@
 import { compareNames } from '../../consensus/register/name-order.ts';
-import { ERASED_ID } from '../../counter/entries/activity.ts';
+import { ERASED_ID, NEVER_ERASED } from '../../counter/entries/activity.ts';
 import { NAMESPACES } from '../../counter/entries/entry.ts';
 import type { EntryRecord } from '../../service/backup/records.ts';
 import { neverErased } from '../../service/backup/undo-erase.ts';
+
+/** Whether the record is a customer's latest erase, and no import has brought them back. */
+export function isErase({ id, activity }: EntryRecord): boolean {
+  return id === ERASED_ID && activity !== undefined && activity.time !== NEVER_ERASED;
+}
 
 /**
  * Finds out, for each customer, when the backup last saw them erased. A later erase in the cluster would keep

@@ -226,7 +226,12 @@ async function fromDirectory(directory: string, output: string | undefined): Pro
       stale,
       isDamaged: damaged > 0,
     });
-    const provenance = { consistency: 'local', source: directory, damaged: () => damaged } as const;
+    const provenance = {
+      consistency: 'local',
+      source: directory,
+      address: membership?.address,
+      damaged: () => damaged,
+    } as const;
     const file = writeBackup(provenance, backup, () => setImmediate());
     return { source: directory, summary: await save(file, output), unreachable: [], stale: stale.names };
   });

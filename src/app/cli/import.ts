@@ -16,7 +16,7 @@ import {
   jsonLine,
   RestoreResult,
 } from '../../service/backup/records.ts';
-import { Erasures, Marks } from './erasures.ts';
+import { Erasures, isErase, Marks } from './erasures.ts';
 import { CommandFailure, EXIT_CODES } from './exit.ts';
 import { Failover } from './failover.ts';
 import { OneCluster } from './members.ts';
@@ -61,16 +61,28 @@ export async function importCounters(file: string, options: ImportOptions): Prom
 }
 
 async function run(file: string, options: ImportOptions, files: AsyncDisposableStack): Promise<number> {
-  const backup = await openVerified(file, files, options);
+  const erased: EntryRecord[] = [];
+  const backup = await openVerified(file, files, options, (record) => {
+    if (isEntry(record) && isErase(record) && erased.length < EXAMPLES_SHOWN) erased.push(record);
+  });
   if (backup.moment !== undefined) {
     console.error(`Reading ${formatRecords(backup.summary)} from ${backup.path}.`);
     printAge(backup);
   }
   warnOfGaps(backup);
+  if (options.counter ?? options.prefix) for (const record of erased) warnOfErase(record);
   if (options.check) return check(backup, options);
   const report = await sendBackup(backup, options);
   if (options.json) console.log(JSON.stringify(report));
   return report.conflicts === 0 ? 0 : EXIT_CODES.conflict;
+}
+
+/** Somebody who selects an erased customer usually wants them back, which this backup can't do. */
+function warnOfErase({ name, activity }: EntryRecord): void {
+  const time = activity?.time ?? 0;
+  console.error(
+    `Warning: ${quote(name)} was erased at ${formatTime(time)}, before this backup. To bring back what they had, use an earlier one: --at ${formatTime(time - 1)}`,
+  );
 }
 
 async function check({ records, summary }: OpenBackup, options: ImportOptions): Promise<number> {
@@ -86,7 +98,7 @@ async function check({ records, summary }: OpenBackup, options: ImportOptions): 
     if (policy) checkSubscription(record, policy, onInvalid);
   }
   console.error(
-    `The ${summary.damaged > 0 ? 'file' : 'backup'} is intact and has ${formatRecords(summary)}.`,
+    `The ${summary.damaged > 0 || summary.partial ? 'file' : 'backup'} is intact and has ${formatRecords(summary)}.`,
   );
   if (options.json)
     console.log(JSON.stringify({ counters: summary.counters, entries: summary.entries, invalid }));

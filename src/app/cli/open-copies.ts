@@ -50,6 +50,10 @@ export async function openCopies(
     ...latest.summary,
     ...totals,
     horizon: Math.max(...copies.map((one) => one.summary.horizon)),
+    // The export of a node has its pending increments.
+    unreachable: latest.summary.unreachable.filter(
+      (address) => !copies.some((one) => one.summary.address === address),
+    ),
     sha256: createHash('sha256').update(checksums.join()).digest('hex'),
     // A whole copy that is as recent fills every gap of the others.
     ...(copies.some((one) => isWhole(one) && one.summary.position === latest.summary.position) && {

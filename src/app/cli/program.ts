@@ -482,8 +482,8 @@ const parseNodes = (text: string, previous: Address[][] = []) => [
 ];
 
 const RECOVERY_HELP = `
-If a majority of the nodes is permanently lost: stop the clients, run \`quorate export --local\` on a survivor, stop all
-old nodes, start new ones on empty data directories, and run \`quorate restore\`. Read the steps first:
+If a majority of the nodes is permanently lost: stop every survivor, and run \`quorate export --data\` on each. Then start
+new nodes on empty data directories, and give \`quorate restore\` all of those files and your backups. Read the steps first:
 docs/backup.md#recover-from-a-lost-majority`;
 
 function addLeaderCommand(program: Command): void {
@@ -597,7 +597,7 @@ function addBackupCommands(program: Command): void {
     .description('Create a cluster from a backup. It serves no client until that is done. Safe to run again.')
     .argument(
       '<backup...>',
-      `${LOCATION}, an exported file, or - for stdin; of several, the latest is restored`,
+      `${LOCATION}, an exported file, or - for stdin; with several, each counter comes from the one that has it latest`,
     )
     .requiredOption(
       '--members <addresses>',

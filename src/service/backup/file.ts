@@ -38,6 +38,7 @@ const BackupHeader = z.object({
   source: z.string().default(''),
   cluster: z.array(z.string()).default([]),
   node: z.string().default(''),
+  address: z.string().default(''),
   position: z.string().default(''),
   /** Set if the node had not finished its first copy of the counters, so that any of them may be missing. */
   partial: z.boolean().default(false),
@@ -60,6 +61,8 @@ export interface Provenance {
   readonly consistency: 'linearizable' | 'local';
   /** The address of a node, or a data directory. */
   readonly source: string;
+  /** For a data directory: the address of its node. */
+  readonly address?: string | undefined;
   /** Makes it an incremental file: the checksum of the file that it continues. */
   readonly previous?: string | undefined;
   /** In an incremental file: the `fingerprintOf` the chain's earlier files. */
