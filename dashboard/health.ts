@@ -180,9 +180,15 @@ function recently(view: View, outcome: string, ...causes: readonly FailureCause[
 
 /** The known reasons why writes fail although there is a majority, the most serious first. */
 function failingWrites(view: View): Finding[] {
-  const findings = [restoring, noClusterTime, fullDisks, tooManyKeys, unknownPlans, overload].flatMap(
-    (find) => find(view) ?? [],
-  );
+  const findings = [
+    restoring,
+    missingPolicies,
+    noClusterTime,
+    fullDisks,
+    tooManyKeys,
+    unknownPlans,
+    overload,
+  ].flatMap((find) => find(view) ?? []);
   return findings.sort((a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical'));
 }
 
@@ -195,6 +201,21 @@ function restoring({ cluster: { own } }: View): Finding | null {
     headline: 'All requests are failing: a restore has not finished',
     detail: 'The cluster does not serve clients until the whole backup has been restored.',
     advice: 'Wait for `quorate restore`, or run it again if it was interrupted.',
+  };
+}
+
+/** Whether the text has the reason of a `Gap`, in src/app/node/cluster-billing.ts. */
+export const lacksPolicy = (text: string) => /this node lacks (?:the|a) policy/.test(text);
+
+function missingPolicies(view: View): Finding | null {
+  const affected = nodesWhere(view, ({ reason }) => lacksPolicy(reason));
+  const status = affected[0]?.status;
+  if (!status) return null;
+  return {
+    severity: affected.some(({ isOwn }) => isOwn) ? 'critical' : 'warning',
+    headline: `A policy that bills customers is missing on ${nameOrCount(affected, view)}`,
+    detail: `Writes that could go unbilled fail there. ${affected[0]?.address} reports: ${status.reason}.`,
+    advice: `Start ${listOf(affected)} with --policies FILE, or add the policy to that file. See “Every node must bill” in docs/policies.md.`,
   };
 }
 
@@ -261,7 +282,8 @@ function tooManyKeys(view: View): Finding | null {
 
 function unknownPlans(view: View): Finding | null {
   const detail = recently(view, 'failed', 'plan-unknown');
-  if (detail === null) return null;
+  // A missing policy makes writes fail with the same code.
+  if (detail === null || missingPolicies(view) !== null) return null;
   return warning(
     'Writes are failing for customers whose plan is not in the policy file',
     detail,
@@ -492,12 +514,12 @@ function nodeFindings(node: NodeView): (Finding | null)[] {
     return [warning(`${name} does not report its status`, detail, 'Check its log, CPU load and token file.')];
   }
   const { ready, reason, disk, clock, keys, commitLag, nodes } = status;
-  // Other findings cover a node that has no majority or awaits a restore.
+  // Other findings cover a node that has no majority, awaits a restore or lacks a policy.
   const hasMajority =
     nodes.filter((one) => one.reachableSince !== undefined).length >= majorityOf(nodes.length);
   const findings: readonly (readonly [boolean, ...Parameters<typeof warning>])[] = [
     [
-      !ready && hasMajority && !isRestoring(status) && !disk.isFull,
+      !ready && hasMajority && !isRestoring(status) && !disk.isFull && !lacksPolicy(reason),
       `${name} is not ready`,
       sentence(reason),
       'If this lasts, check its log.',

@@ -222,6 +222,19 @@ test('what makes writes fail comes first, and nothing then says that they are be
     }
 });
 
+test('a missing policy comes first, and is not taken for an unknown plan', (t) => {
+  for (const reason of [
+    'this node lacks the policy "api", by which',
+    'this node lacks a policy for customers',
+  ]) {
+    const lacking = { ...afterFailure('plan-unknown'), ready: false, reason };
+    for (const findings of [findingsWith(lacking, {}), findingsWith({}, lacking)]) {
+      t.regex(findings[0].headline, /^A policy that bills customers is missing on node/);
+      t.notRegex(JSON.stringify(findings), /add the plan|is not ready/);
+    }
+  }
+});
+
 test('a node of version 2.0, which reports no recent failures, counts as healthy', (t) => {
   const old = { recentFailures: undefined };
   t.is(findingsWith(old, old)[0].severity, 'healthy');
