@@ -122,10 +122,10 @@ const addressesOf = (ports: readonly number[]) => ports.map((port) => ({ host: '
 /** The clients of the table in docs/redis.md, with its settings. */
 const CLUSTER_MODES: Readonly<Record<string, Open>> = {
   async ioredis(key, ports) {
-    const client = new Cluster(addressesOf(ports), { redisOptions: { socketTimeout: 3_000 } }).on(
-      'error',
-      () => {},
-    );
+    const client = new Cluster(addressesOf(ports), {
+      retryDelayOnFailover: 0,
+      redisOptions: { socketTimeout: 3_000 },
+    }).on('error', () => {});
     return { increment: () => client.incr(key), close: () => client.disconnect() };
   },
   async 'node-redis'(key, ports) {

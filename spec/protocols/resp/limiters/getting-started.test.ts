@@ -23,17 +23,19 @@ async function startApp(t: ExecutionContext, ports: readonly number[]) {
     .replace(/from '(.+)'/g, (_, name) => `from '${import.meta.resolve(name)}'`);
   const url = `data:text/javascript,${encodeURIComponent(program)}#${crypto.randomUUID()}`;
   const { app, redis }: { app: Express; redis: Cluster } = await import(url);
+  // Otherwise Express prints each error.
+  app.set('env', 'test');
   const server = app.use((_, response) => response.end()).listen(0, '127.0.0.1');
   await once(server, 'listening');
   t.teardown(() => {
     server.close();
     redis.disconnect();
   });
-  return async (count: number) => {
+  return async (count: number, mayFail = false) => {
     const request = () => fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
     const statuses = (await Promise.all(Array.from({ length: count }, request))).map(({ status }) => status);
     t.deepEqual(
-      statuses.filter((status) => status !== 200 && status !== 429),
+      statuses.filter((status) => status !== 200 && status !== 429 && !(mayFail && status === 500)),
       [],
     );
     return statuses.filter((status) => status === 200).length;
@@ -45,7 +47,7 @@ for (const [fault, signal] of [
   ['frozen', 'SIGSTOP'],
 ] as const)
   test.serial(
-    `the app responds to every request while its node is ${fault}, and keeps its count`,
+    `the app resends nothing when its node is ${fault}, and then goes on with its count`,
     async (t) => {
       const cluster = await RedisCluster.start();
       t.teardown(() => cluster.dispose());
@@ -60,11 +62,15 @@ for (const [fault, signal] of [
       const send = await startApp(t, ports);
       t.is(await send(5), 5);
       cluster.nodes[all.indexOf(primary)]?.process.signal(signal);
-      t.is(await send(5), 5);
+      const admitted = await send(5, true);
+      // A frozen node's connection stays open, so these were sent to it.
+      if (fault === 'frozen') t.is(admitted, 0);
+      await eventually('the app has failed over', async () => (await send(1, true)) || null);
+      t.is(await send(4), 4);
       const sendToNew = await startApp(t, ports);
       t.is(await sendToNew(5), 5);
-      // On a slow machine, ioredis may give up on a healthy node too, and its retry then counts twice.
-      t.true((await sendToNew(LIMIT)) <= LIMIT - 15);
+      // On a slow machine, ioredis may give up on a healthy node too, which may count those requests.
+      t.true((await sendToNew(LIMIT, true)) <= LIMIT - 15 - admitted);
       t.is(await send(1), 0);
     },
   );
