@@ -169,6 +169,13 @@ async function assertReadable(directory: string): Promise<void> {
     });
   }
   if (names.includes(MANIFEST_FILE) || names.includes(DATA_FILE)) return;
+  const stores = names
+    .map((name) => join(directory, name))
+    .filter((path) => [MANIFEST_FILE, DATA_FILE].some((file) => existsSync(join(path, file))));
+  if (stores.length > 0)
+    throw new NoStoreError(
+      `${directory}: no node data found, but these subdirectories have some: ${stores.join(', ')}. Pass one of them`,
+    );
   throw new NoStoreError(
     `${directory}: no node data found. Check the path. If this is the directory that a member runs on, and it had data, ` +
       'treat its disk as lost: start the node, then run `quorate members replace ADDRESS ADDRESS --forget` with its address in both places',
