@@ -65,8 +65,10 @@ func ConfigFromEnv() (Config, error) {
 	nodes := os.Getenv("QUORATE_NODES")
 	if nodes == "" {
 		// Otherwise the client would quietly use a cluster on this machine.
-		if os.Getenv("QUORATE_NODE") != "" {
-			return Config{}, errors.New("quorate: QUORATE_NODE is not a setting. Rename it to QUORATE_NODES")
+		for _, name := range []string{"QUORATE_NODE", "QUORATE_URL"} {
+			if os.Getenv(name) != "" {
+				return Config{}, errors.New("quorate: " + name + " is not a setting. Rename it to QUORATE_NODES")
+			}
 		}
 		nodes = localNodes
 	}

@@ -3,7 +3,7 @@ import { connectionFromEnvironment } from '../../clients/js/src/environment.ts';
 import { Quorate } from '../../clients/js/src/quorate.ts';
 
 function setVariables(variables: Readonly<Record<string, string>>): void {
-  for (const name of ['NODE', 'NODES', 'TOKEN', 'TLS_CA']) delete process.env[`QUORATE_${name}`];
+  for (const name of ['NODE', 'URL', 'NODES', 'TOKEN', 'TLS_CA']) delete process.env[`QUORATE_${name}`];
   Object.assign(process.env, variables);
 }
 
@@ -35,7 +35,9 @@ test.serial('only a client without nodes uses the nodes and the token in the env
   ]);
 });
 
-test.serial('QUORATE_NODE is refused with the right name', (t) => {
-  setVariables({ QUORATE_NODE: 'db1' });
-  t.throws(() => new Quorate(), { message: /Rename it to QUORATE_NODES/ });
+test.serial('QUORATE_NODE and QUORATE_URL are refused with the right name', (t) => {
+  for (const name of ['QUORATE_URL', 'QUORATE_NODE']) {
+    setVariables({ [name]: 'db1' });
+    t.throws(() => new Quorate(), { message: `${name} is not a setting. Rename it to QUORATE_NODES` });
+  }
 });

@@ -13,8 +13,9 @@ export function connectionFromEnvironment(): Connection {
   const env = (globalThis as { process?: { env?: Record<string, string | undefined> } }).process?.env;
   if (env === undefined) return {};
   // Otherwise the client would quietly use a cluster on this machine.
-  if (!env.QUORATE_NODES && env.QUORATE_NODE)
-    throw new QuorateError('invalid-argument', 'QUORATE_NODE is not a setting. Rename it to QUORATE_NODES');
+  const misnamed = ['QUORATE_NODE', 'QUORATE_URL'].find((name) => env[name]);
+  if (!env.QUORATE_NODES && misnamed)
+    throw new QuorateError('invalid-argument', `${misnamed} is not a setting. Rename it to QUORATE_NODES`);
   const scheme = env.QUORATE_TLS_CA ? 'https' : 'http';
   const nodes = (env.QUORATE_NODES || LOCAL_NODES).split(',').map((node) => urlOf(node.trim(), scheme));
   return { nodes, token: env.QUORATE_TOKEN?.trim() || undefined };

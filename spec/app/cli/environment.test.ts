@@ -16,7 +16,7 @@ test('a near miss of a variable is refused with the right name', (t) => {
     TOKENS: 'TOEKNS',
     BACKUP: 'BACKUPS BACKUP_DIR BACKUP_URL BAKCUP BACK_UP BACKUP_LOCATION',
     BACKUP_INTERVAL: 'BACKUPS_INTERVAL BACKUP_INTERVAL_MS',
-    NODES: 'NODE NODE_URLS NODE_ADDRESSES',
+    NODES: 'NODE URL URLS NODE_URLS NODE_ADDRESSES',
     DATA: 'DATA_DIR DATADIR DATA_DIRECTORY',
     LISTEN: 'LISTEN_ADDR LISTEN_ADDRESS',
     LOG_LEVEL: 'LOGLEVEL LOG',
@@ -45,8 +45,9 @@ test("the variables of Kubernetes' Services and of other programs pass", (t) => 
     'SERVICE_PORT_TCP_HTTP',
     ...tcp,
   ];
-  const others =
-    'VERSION IMAGE HOME URL MODE HOST NAME ENV DIR PATH REDIS_URL ADMIN_TOKEN NODE_1 NODE1_IP'.split(' ');
+  const others = 'VERSION IMAGE HOME MODE HOST NAME ENV DIR PATH REDIS_URL ADMIN_TOKEN NODE_1 NODE1_IP'.split(
+    ' ',
+  );
   const names = [
     ...services.flatMap((service) => links.map((link) => `QUORATE${service}_${link}`)),
     ...others.map((name) => `QUORATE_${name}`),

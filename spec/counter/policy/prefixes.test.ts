@@ -27,6 +27,8 @@ const MISTAKES = {
     'api:<customer>',
     `\${PREFIX}`,
     '$PREFIX',
+    'api:$CUSTOMER',
+    'api-$customer/',
     '{{ .Values.prefix }}',
     'api:{customer_id}',
   ],
@@ -39,6 +41,8 @@ const MISTAKES = {
 const MEANT = [
   'api:',
   'shop/',
+  'api::id',
+  'Outer$Inner:',
   'shop\x1f',
   'a',
   '/api/users/',

@@ -13,8 +13,11 @@ import {
   Unknown,
 } from '../../../clients/js/src/quorate.ts';
 import { escapeName } from '../../../dashboard/format.ts';
+import { lacksPolicy } from '../../../dashboard/health.ts';
 import type { ErrorCode } from '../../base/error-codes.ts';
 import { explain } from '../../base/observe/explain.ts';
+import { quote } from '../../base/observe/quote.ts';
+import { cleaned } from '../../counter/policy/prefixes.ts';
 import { forCommandLine, RESTORE_ADVICE } from './advice.ts';
 import { CommandFailure, exitOnOutputError } from './exit.ts';
 import { describe, probe } from './failover.ts';
@@ -83,9 +86,28 @@ export interface ListOptions extends ReadOptions {
 /** How long the command stays silent before it shows that it is waiting. */
 const SHOW_WAITING_AFTER_MS = 500;
 
+/** Like `checkPolicyIsMet` for batches. The routes of a single counter take any name, so the command has to ask. */
+export async function refuseNearMiss(quorate: Quorate, name: string): Promise<void> {
+  const meant = cleaned(name);
+  if (meant === name || meant === '') return;
+  const policyOf = (counter: string) =>
+    quorate.getPlan(counter).then(
+      ({ policy, mode }) => (mode === 'shadow' ? null : policy),
+      (error: unknown) => {
+        const code = error instanceof QuorateError ? error.code : '';
+        if (['no-policy', 'forbidden', 'invalid-argument'].includes(code)) return null;
+        throw error;
+      },
+    );
+  const policy = await policyOf(meant);
+  if (policy !== null && (await policyOf(name)) === null)
+    throw new Error(`the name ${quote(name)} misses the policy ${policy}. Did you mean ${quote(meant)}?`);
+}
+
 export function add(name: string, amount: bigint, options: AddOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     const { saturate, key, retention } = options;
+    await refuseNearMiss(quorate, name);
     const { value, applied, replayed, ...notices } = await quorate.add(name, amount, {
       ...boundsOf(options),
       saturate,
@@ -99,6 +121,7 @@ export function add(name: string, amount: bigint, options: AddOptions): Promise<
 export function set(name: string, value: bigint, options: SetOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     const { ttl, key, retention, note } = options;
+    await refuseNearMiss(quorate, name);
     const { replayed } = await quorate.set(name, value, { ttl, key, retention, note });
     print(`${value}`, { name, value, ...(replayed && { replayed }) });
   });
@@ -218,7 +241,7 @@ async function failureOf(error: unknown, options: RequestOptions): Promise<Comma
   const source = error instanceof Unknown ? (error.cause ?? error) : error;
   const code = source instanceof QuorateError ? source.code : '';
   const { report, hint } = await diagnose(options, code);
-  const text = `${message}${report}${hint === undefined ? '' : `\n${hint}`}`;
+  const text = `${message}${report}${hint === undefined || lacksPolicy(message) ? '' : `\n${hint}`}`;
   return new CommandFailure(
     text,
     error instanceof Unknown || error instanceof Mismatch ? 'unknown' : 'not changed',

@@ -63,6 +63,8 @@ function meantBy(name: string, known: readonly string[]): string[] {
     .filter(Boolean);
   if (NOT_OURS.test(name) || words.length === 0 || distance(`${prefix}_`, PREFIX) > 1) return [];
   const rest = words.join('');
+  // Nothing but filler is left of it, and the nodes are what a client has a URL of.
+  if (/^URLS?$/.test(rest)) return [`${PREFIX}NODES`];
   const wordsOf = (real: string) => real.slice(PREFIX.length).split('_');
   const tests = [
     (real: string[]) => real.join('') === rest,

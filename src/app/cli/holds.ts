@@ -6,6 +6,7 @@ import {
   type BoundOptions,
   boundsOf,
   type RequestOptions,
+  refuseNearMiss,
   reportNotices,
   VALUE_WIDTH,
   withClient,
@@ -25,9 +26,10 @@ export function place(
   options: HoldOptions & BoundOptions,
 ): Promise<void> {
   const { ttl, retention } = options;
-  return printHold(options, (quorate) =>
-    quorate.hold(name, amount, { ...boundsOf(options), id, ttl, retention }),
-  );
+  return printHold(options, async (quorate) => {
+    await refuseNearMiss(quorate, name);
+    return quorate.hold(name, amount, { ...boundsOf(options), id, ttl, retention });
+  });
 }
 
 export function commit(

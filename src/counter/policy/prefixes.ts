@@ -35,7 +35,7 @@ const SIGNS: readonly Sign[] = [
     `looks like a regular expression, ${LITERAL}`,
   ],
   [
-    /\$[{(]|^\$[A-Z_]|\{\{|<[\w -]+>|^%\w+%|.\{(?:\w*id|name|customer|tenant|user|key)?\}$/i,
+    /\$[{(]|(?<![a-z\d])\$[A-Z_]|\{\{|<[\w -]+>|^%\w+%|.\{(?:\w*id|name|customer|tenant|user|key)?\}$/i,
     `has a placeholder, ${LITERAL}`,
   ],
   // Envoy's descriptors have %25, %2F and %3D in their names, but at least one slash too.
