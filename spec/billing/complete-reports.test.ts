@@ -1,5 +1,5 @@
 /** A report has all the rows that it asks for, or says why not. */
-import { statSync } from 'node:fs';
+import { statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate } from '../../clients/js/src/quorate.ts';
@@ -114,6 +114,43 @@ needing(JOB, test)(
     t.regex(`${late.code} ${late.errors}`, /^1 nothing was billed: .*earliest complete/);
   },
 );
+
+test('a rejected report advises raising history only where that helps', async (t) => {
+  for (const [limit, query, advice] of [
+    ['0/hour', '', /kept for 35 days, whatever history says/],
+    ['[9/hour, 0/day]', '&unit=hour', /At most 64 totals per hour/],
+    ['0/day', '', /raise the policy's history/],
+  ] as const) {
+    const { port, clock } = await start(t, `history: 1, limit: ${limit}, overage: unlimited`);
+    clock.now = on('06-01');
+    t.regex((await ask(port, 'GET', `/usage?prefix=api:&${JANUARY}${query}`)).text, advice);
+  }
+});
+
+test('the command warns of a lower history, and refuses a name that would go unbilled', async (t) => {
+  const { port, use } = await start(t, 'history: 12, limit: 1000/month');
+  await use(on('01-10'));
+  const cli = (...args: string[]) =>
+    quorate(
+      ...args,
+      '--node',
+      `http://127.0.0.1:${port}`,
+      ...(args[0] === 'policies' ? [] : ['--timeout', '60s']),
+    );
+  const file = join(await temporaryDirectory(t), 'policies.yaml');
+  writeFileSync(file, 'policies: { api: { prefix: "api:", expire: never, history: 1, limit: 1000/month } }');
+  t.regex(
+    (await cli('policies', 'check', file)).output,
+    /Warning: The policy api lowers history from 12 to 1/,
+  );
+  for (const args of [
+    ['add', '"api:a"', '5000'],
+    ['set', 'api%3Aa', '5000'],
+    ['hold', 'place', ' api:a', 'job', '5000'],
+  ])
+    t.regex((await cli(...args)).errors, /misses the policy api\. Did you mean "api:a"\?/);
+  for (const name of ["api:o'brien", '"apples"']) t.like(await cli('add', name, '5'), { code: 0 });
+});
 
 test("raising history doesn't hide what the shorter one has dropped", async (t) => {
   const { use, report, publish } = await start(t, 'history: 1, limit: unlimited/month');

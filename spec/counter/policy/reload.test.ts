@@ -74,7 +74,8 @@ test('a node says what to do when a reload turns on history, or changes the bill
     return warnings.splice(0).join('\n');
   };
   t.regex(await after('5/month'), /^history turned on: .*is on no line[^\n]*$/);
-  t.is(await after('6/month'), '');
+  t.is(await after('6/month', 'history: 12,'), '');
+  t.regex(await after('6/month'), /^history lowered: .*from 12 to 2.*bill them first/);
   t.regex(await after('6/week'), /^billing unit changed: .*from month to week/);
   t.regex(await after('6/week', ''), /^history turned off: .*credits/);
   t.is(await after('7/week', ''), '');

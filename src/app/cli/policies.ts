@@ -59,11 +59,15 @@ async function impactOf(policies: Policies, nodes: Targets): Promise<Impact> {
     if (warning !== null && !impact.warnings.includes(warning)) impact.warnings.push(warning);
   };
   for await (const customer of readableCustomers(policies, nodes, warn)) {
-    const { name, mode, plan, assignment, overrides, bill } = customer;
+    const { name, mode, plan, assignment, overrides, bill, history } = customer;
     // A shadow policy never rejects a write, so it can't break a counter.
     const policy = policies.match(name);
     const unit = mode === 'shadow' ? null : bill;
-    warn(policy ? billingWarning(unit, policy) : customer.policy && removalWarning(unit, customer.policy));
+    warn(
+      policy
+        ? billingWarning(unit, history ?? 0, policy)
+        : customer.policy && removalWarning(unit, customer.policy),
+    );
     if (unit !== null && policy === null && policies.matchShadow(name)?.name !== customer.policy) {
       impact.checked += 1;
       const reason = `the policy ${customer.policy} bills it now, and none would match it`;

@@ -7,6 +7,7 @@ import type { Log } from '../../base/observe/log.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { FileReloader, readSmallFile } from '../../base/runtime/file-reloader.ts';
 import { MEMORY } from '../../base/runtime/memory.ts';
+import { billedPeriodsKept } from '../limits/retention.ts';
 import { filled } from './patterns.ts';
 import { type DefinedPolicy, isNamed, Policies, ruleOf } from './policies.ts';
 import { policySpellingsOf } from './prefixes.ts';
@@ -75,10 +76,17 @@ async function parseInThread(text: string, heapMib: number, ...signals: AbortSig
   }
 }
 
-/** What an operator must know if counters that were billed by the unit `before` come under `policy`. Null if nothing. */
-export function billingWarning(before: DefinedPolicy['billingUnit'], policy: DefinedPolicy): string | null {
-  const { name, billingUnit } = policy;
-  if (billingUnit === before) return null;
+/** What an operator must know if counters that were billed by the unit `before`, with the history `kept`, come under `policy`. Null if nothing. */
+export function billingWarning(
+  before: DefinedPolicy['billingUnit'],
+  kept: number,
+  policy: DefinedPolicy,
+): string | null {
+  const { name, billingUnit, history = 0 } = policy;
+  if (billingUnit === before) {
+    if (before === null || billedPeriodsKept(history, before) >= billedPeriodsKept(kept, before)) return null;
+    return `The policy ${name} lowers history from ${kept} to ${history}. Periods that ended longer ago can't be reported, so bill them first.`;
+  }
   if (billingUnit === null)
     return `The policy ${name} turns off history. New periods get no lines to bill, and its customers' credits no longer pay for anything.`;
   if (before !== null)
@@ -253,11 +261,14 @@ export class PolicyReloader extends FileReloader<string> {
     for (const name of [...(before?.all ?? []), ...after.all].map(typicalName)) {
       const [old, policy] = [before?.match(name) ?? null, after.match(name)];
       const unit = old?.billingUnit ?? null;
-      const advice = policy ? billingWarning(unit, policy) : old && removalWarning(unit, old.name);
+      const advice = policy
+        ? billingWarning(unit, old?.history ?? 0, policy)
+        : old && removalWarning(unit, old.name);
       if (advice === null || logged.has(advice)) continue;
       logged.add(advice);
       const fields = { policy: (policy ?? old)?.name, advice };
       if (!policy?.billingUnit) this.#log('warn', 'history turned off', fields);
+      else if (unit === policy.billingUnit) this.#log('warn', 'history lowered', fields);
       else if (unit !== null) this.#log('warn', 'billing unit changed', fields);
       else this.#log('warn', 'history turned on', fields);
     }

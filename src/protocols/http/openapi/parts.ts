@@ -76,7 +76,7 @@ const HEADERS = {
     '10.0.0.2, 10.0.0.3',
   ),
   'Counter-Warning': header(
-    'Why a usage report has nothing to bill, in words for a person.',
+    'Where a usage report without FROM starts, and why one has nothing to bill, in words for a person.',
     TEXT,
     'no counter with this prefix has usage in any month that ended after …',
   ),

@@ -115,6 +115,7 @@ const CUSTOMER = object({
   assignment: { oneOf: [schema('Subscription'), { type: 'null' }] },
   overrides: schema('Overrides'),
   bill: BILL,
+  history: { type: ['integer', 'null'], description: "The policy's `history`." },
 });
 
 const { bounds: _, ...ACME } = PLAN.json;
@@ -127,7 +128,7 @@ const list = {
     ...counterDocs.list.responses,
     200: success('A page of counters.', {
       headers: ['Counter-Consistency'],
-      json: { counters: [ACME], next: null },
+      json: { counters: [{ ...ACME, history: null }], next: null },
       schema: object({ counters: { type: 'array', items: CUSTOMER }, next: NEXT }),
     }),
   },

@@ -151,6 +151,7 @@ export function planEntryOf(service: NodeService, name: string, assignment: Assi
     assignment: subscriptionIn(assignment),
     overrides: overridesAt(decodeAssignment(assignment) ?? NOT_ASSIGNED, now),
     bill: policy?.billingUnit ?? null,
+    history: policy?.history ?? null,
   };
 }
 

@@ -3,7 +3,7 @@
  * such a report is rejected before its first row. Times are Unix times in milliseconds.
  */
 
-import { FINAL_AFTER_MS } from '../../../base/limits.ts';
+import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
 import { hasLines } from '../../../counter/accounts/account.ts';
 import { CALENDAR_MS, CALENDAR_UNITS, type CalendarUnit, unitIn } from '../../../counter/limits/calendar.ts';
@@ -87,6 +87,19 @@ function keptSince(
   return droppedBy(now, billedPeriodsKept(history, billed), billed);
 }
 
+/** `history` extends neither billed hours nor the number of totals. */
+function howToKeepMore(billing: readonly DefinedPolicy[], unit: CalendarUnit | null, now: number): string {
+  const [shortest] = billing.toSorted((a, b) => keptSince(b, unit, now) - keptSince(a, unit, now));
+  const billed = shortest?.billingUnit;
+  if (billed === 'hour') {
+    const days = billedPeriodsKept(0, billed) / 24;
+    return `Billed hours are kept for ${days} days, whatever history says, so report more often, or give the plans a limit per day and bill by the day`;
+  }
+  if (billed && unit !== null && CALENDAR_MS[unit] < CALENDAR_MS[billed])
+    return `At most ${MAX_CLOSED_PERIODS} totals per ${unit} are kept, so report more often, or ask for unit=${billed}`;
+  return "To keep periods for longer, raise the policy's history";
+}
+
 /** One report's choice of periods. Show it the counters with `inspect`, and then call `verdict`. */
 export class Selection {
   readonly #prefix: string;
@@ -96,6 +109,9 @@ export class Selection {
   readonly #from: number;
   /** The end of `ended`, or null. */
   readonly #to: number | null;
+  /** Whether `#from` is where the policies' history ends, which the caller doesn't know. */
+  readonly #isCutOff: boolean;
+  readonly #billing: readonly DefinedPolicy[];
   #completeSince: number;
   #keepsHistory: boolean;
   #hasRows = false;
@@ -116,6 +132,8 @@ export class Selection {
     this.#unit = unit;
     this.#from = ended === null ? (args.get(AT) ?? now) : (ended.from ?? kept);
     this.#to = ended?.to ?? null;
+    this.#isCutOff = ended?.from === null && kept > 0;
+    this.#billing = billing;
     this.#completeSince = Math.max(this.#from, kept);
     this.#keepsHistory = billing.length > 0;
   }
@@ -154,10 +172,15 @@ export class Selection {
     return !this.#hasRows || hasTotals || (sealed?.dueAt ?? Infinity) <= this.#now;
   }
 
-  /** Throws an `HttpProblem` if the report would lack rows. Returns why it has nothing to bill, or null. */
+  /** Throws an `HttpProblem` if the report would lack rows. Returns where it starts without FROM, and why it has nothing to bill, or null. */
   verdict(): string | null {
     if (this.#completeSince > this.#from) throw this.#dropped();
-    if (this.#hasRows) return null;
+    const start = `the report starts at ${timeText(this.#from)}, because periods that ended by then may have been dropped`;
+    const warnings = [...(this.#isCutOff ? [start] : []), ...(this.#hasRows ? [] : [this.#whyEmpty()])];
+    return warnings.join('; ') || null;
+  }
+
+  #whyEmpty(): string {
     if (this.#to !== null && !this.#keepsHistory)
       throw new HttpProblem(
         'no-policy',
@@ -179,7 +202,7 @@ export class Selection {
     return new HttpProblem(
       'history-dropped',
       `the report would be incomplete, because periods that ended by ${since} may have been dropped; ` +
-        `the earliest complete report has ${example}. To keep periods for longer, raise the policy's history`,
+        `the earliest complete report has ${example}. ${howToKeepMore(this.#billing, this.#unit, this.#now)}`,
     );
   }
 }
