@@ -20,11 +20,12 @@ async function workingIn(directory: string): Promise<string[]> {
 }
 
 const PEERS = { 'Redis 7.2': durableRedis, Valkey: durableValkey, PostgreSQL: postgresql };
+const versions = await Promise.all(Object.values(PEERS).map((peer) => peer.version()));
 
-for (const [program, peer] of Object.entries(PEERS)) {
+for (const [index, [program, peer]] of Object.entries(PEERS).entries()) {
   const title = `${peer.name} applies what it acknowledges, and leaves no process behind`;
   // Run serially, because each peer starts three servers.
-  const peerTest = needing({ [program]: 'version' in (await peer.version()) }, slowTest);
+  const peerTest = needing({ [program]: 'version' in (versions[index] ?? {}) }, slowTest);
   peerTest(title, async (t) => {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-peer-'));
     t.teardown(() => rm(directory, { recursive: true }));

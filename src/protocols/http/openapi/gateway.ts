@@ -71,7 +71,7 @@ const check = {
         ...LIMITS,
         ...NOTICES,
       ],
-      text: '5',
+      more: { 'text/plain': { schema: TEXT, example: '5' } },
       json: { name: 'api/anonymous', value: '5', held: '0', slot: SLOT, applied: '1' },
       schema: {
         anyOf: [schema('Value'), schema('Hold')],
