@@ -22,10 +22,10 @@ const root = join(import.meta.dirname, '..');
 const sections = readFileSync(join(root, 'examples/README.md'), 'utf8').split(/^## /m);
 const section = (title: string) => sections.find((one) => one.startsWith(title)) ?? '';
 
-const pythonTest = needing({ 'Python with httpx': PYTHON !== null }, test.serial);
+const pythonTest = needing({ Python: PYTHON !== null }, test.serial);
 const goTest = needing({ Go: hasGo }, test.serial);
 const curlTest = needing(programs('curl'), test.serial);
-const fastApiPython = pythonWith('fastapi', 'httpx', 'uvicorn');
+const fastApiPython = pythonWith('fastapi', 'uvicorn');
 const fastApiTest = needing({ 'FastAPI and uvicorn': fastApiPython !== null }, curlTest);
 
 const [closedPort] = await freePorts(1);
@@ -112,11 +112,11 @@ async function checkWithFaults(t: ExecutionContext, title: string, expected: Rec
     );
 }
 
-pythonTest('the metering job counts each event once (needs httpx)', (t) =>
+pythonTest('the metering job counts each event once (needs Python)', (t) =>
   checkWithFaults(t, 'A metering job', { 'usage:acme:2026-11': '290', 'usage:acme:2026-12': '10' }),
 );
 
-pythonTest('the metering job skips invalid events and counts the others (needs httpx)', async (t) => {
+pythonTest('the metering job skips invalid events and counts the others (needs Python)', async (t) => {
   const event = (fields: object) =>
     JSON.stringify({ id: 'a', customer: 'müller/eu', time: '2026-01-01T00:00:00Z', units: 1, ...fields });
   const invalid = [
@@ -148,14 +148,14 @@ pythonTest('the metering job skips invalid events and counts the others (needs h
   t.is(code, 1);
 });
 
-pythonTest('the metering job stops if no node responds (needs httpx)', async (t) => {
+pythonTest('the metering job stops if no node responds (needs Python)', async (t) => {
   const command = 'python3 examples/python/meter.py --timeout 0 examples/python/events.jsonl';
   const { output, code } = await shell(t, command, DEAD_NODE);
   t.regex(output, /^stopped: .*ConnectError.*\nIt is safe to run the job again/);
   t.is(code, 2);
 });
 
-pythonTest('the metering job stops if QUORATE_NODES is invalid (needs httpx)', async (t) => {
+pythonTest('the metering job stops if QUORATE_NODES is invalid (needs Python)', async (t) => {
   const command = 'python3 examples/python/meter.py examples/python/events.jsonl';
   const { output, code } = await shell(t, command, 'ftp://127.0.0.1:7777');
   t.regex(output, /^stopped: a node must be a URL/);
@@ -163,7 +163,7 @@ pythonTest('the metering job stops if QUORATE_NODES is invalid (needs httpx)', a
   t.is(code, 2);
 });
 
-slow(pythonTest)('the token budget commits each call once (needs httpx)', (t) =>
+slow(pythonTest)('the token budget commits each call once (needs Python)', (t) =>
   checkWithFaults(t, 'A token budget', { 'tokens:ann': '2400' }),
 );
 

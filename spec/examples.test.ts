@@ -136,10 +136,10 @@ shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
   await checkSession(t, withPorts(tutorial, await freePorts(3)), clone);
 });
 
-const stackTest = needing({ 'Python with httpx': PYTHON !== null, ...programs('nginx') }, shellTest);
+const stackTest = needing({ Python: PYTHON !== null, ...programs('nginx') }, shellTest);
 
 stackTest(
-  'the walk-through from sign-up to invoice prints what the docs say (needs curl, nginx and httpx)',
+  'the walk-through from sign-up to invoice prints what the docs say (needs curl, nginx and Python)',
   async (t) => {
     const [clone, ports] = [await temporaryDirectory(t), await freePorts(PORTS.length)];
     for (const directory of ['examples/saas', 'examples/python']) {

@@ -35,11 +35,11 @@ def timestamp(text):
 
 
 def price(text):
-    """Returns a plan, and its price for each of PARTS. A single price leaves out credits, which are already paid for."""
+    """Returns a plan, and its price for each of PARTS. A single price leaves out credits, which are prepaid."""
     plan, amounts = text.split("=")
     prices = [Decimal(amount) for amount in amounts.split(",")]
     included, credited, over = prices if len(prices) > 1 else (prices[0], Decimal(0), prices[0])
-    return plan, dict(zip(PARTS, (included, credited, over)))
+    return plan, dict(zip(PARTS, (included, credited, over), strict=True))
 
 
 def create_tables(database):
@@ -55,7 +55,8 @@ def billable_rows(database, prefix, report):
     other_units = "SELECT 1 FROM invoices WHERE unit != 'month' AND instr(name, ?) = 1"
     if any(row.unit != "month" for row in rows) or database.execute(other_units, [prefix]).fetchone():
         return [row for row in rows if row.plan]
-    # Nothing else bills these months, as after an import from version 1. Skipping them could lose money, so they need a price.
+    # Nothing else bills these months, as after an import from version 1. Skipping them could lose money,
+    # so they need a price.
     return [replace(row, plan=row.plan or "none") for row in rows]
 
 
@@ -121,7 +122,9 @@ def main():
     parser.add_argument("prefix")
     prices = "per unit: one price for all usage that credits didn't pay for, or INCLUDED,CREDITED,OVER"
     parser.add_argument("--price", type=price, nargs="+", required=True, metavar="PLAN=PRICE", help=prices)
-    parser.add_argument("--since", type=timestamp, help="skip the periods that ended by then, even if they aren't billed")
+    parser.add_argument(
+        "--since", type=timestamp, help="skip the periods that ended by then, even if they aren't billed"
+    )
     parser.add_argument("--until", type=timestamp, default=recently, help="default: five minutes ago")
     parser.add_argument("--timeout", type=float, default=30, help="seconds to keep retrying the report")
     args = parser.parse_args()

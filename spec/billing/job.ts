@@ -8,7 +8,7 @@ import { PYTHON, PYTHON_ENV } from '../client/toolchains.ts';
 import type { Needs } from '../needs.ts';
 
 export const EXAMPLES = join(import.meta.dirname, '../../examples');
-export const JOB: Needs = { 'Python with httpx': PYTHON !== null };
+export const JOB: Needs = { Python: PYTHON !== null };
 
 export type Invoice = Readonly<Record<'name' | 'plan' | 'start' | 'end' | 'used' | 'amount', string>>;
 

@@ -63,7 +63,7 @@ const readmeOf = (language: string) =>
 const promisedBy = (program: string) =>
   [...program.matchAll(/(?:print|Println)\(.*\) +(?:#|\/\/) (.*\n)/g)].map(([, line]) => line).join('');
 
-const builder = pythonWith('ensurepip', 'fastapi', 'httpx', 'setuptools', 'wheel');
+const builder = pythonWith('ensurepip', 'fastapi', 'flask', 'setuptools', 'wheel');
 
 needs(builder !== null)(
   'the Python package installs without PyPI, and runs the programs in its README',
@@ -87,7 +87,7 @@ const hasMypy = PYTHON !== null && spawnSync('mypy', ['--version']).status === 0
 
 needs(hasMypy)("the Python package and its README's programs pass mypy --strict", async (t) => {
   const project = await temporaryDirectory(t);
-  const programs = blocksOf(read('python/README.md'), 'python').filter((one) => !one.includes('fastapi'));
+  const programs = blocksOf(read('python/README.md'), 'python').filter((one) => !/fastapi|flask/.test(one));
   // Strict mode rejects a comment that ignores nothing, so these fail if a method has lost its types.
   const mistakes = `import quorate
 quorate.Quorate().add("a", "1")  # type: ignore[arg-type]
@@ -100,12 +100,12 @@ quorate.AsyncQuorate().value("a").bit_length()  # type: ignore[attr-defined]
 
 const current = process.env.QUORATE_CURRENT_PYTHON ?? '';
 
-for (const [httpx, python] of [
-  ["the system's httpx", PYTHON],
-  ['the httpx of QUORATE_CURRENT_PYTHON', existsSync(current) ? current : null],
+for (const [which, python] of [
+  ["the system's Python", PYTHON],
+  ['QUORATE_CURRENT_PYTHON', existsSync(current) ? current : null],
 ])
-  needs(python !== null)(`the Python client passes its own tests with ${httpx}`, async (t) => {
-    await run(t, join(CLIENTS, 'python'), `'${python}' tests/test_client.py`, PYTHON_ENV);
+  needs(python !== null)(`the Python client passes its own tests with ${which}`, async (t) => {
+    await run(t, join(CLIENTS, 'python'), `'${python}' -W ignore -m unittest discover -s tests`, PYTHON_ENV);
   });
 
 const SECURED = {

@@ -16,8 +16,8 @@ print(sys.executable)`;
   return null;
 }
 
-/** A Python that can run the client. QUORATE_PYTHON chooses one, for example with another version of httpx. */
-export const PYTHON = pythonWith('httpx');
+/** A Python that can run the client. QUORATE_PYTHON chooses one, for example of another version. */
+export const PYTHON = pythonWith();
 
 /** Makes Python import the client from its sources, and leave nothing there. */
 export const PYTHON_ENV = { PYTHONPATH: join(CLIENTS, 'python/src'), PYTHONDONTWRITEBYTECODE: '1' };

@@ -3,7 +3,18 @@
 It creates the TUN device that its argument names, and writes each packet back to it once it is due. Each line of input
 replaces the settings, and is acknowledged with a line of output. It exits at the end of its input.
 """
-import fcntl, heapq, itertools, json, os, random, select, socket, struct, sys, time
+
+import fcntl
+import heapq
+import itertools
+import json
+import os
+import random
+import select
+import socket
+import struct
+import sys
+import time
 
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 

@@ -5,21 +5,26 @@
     quorate = Quorate(["http://127.0.0.1:7777", "http://127.0.0.1:7778", "http://127.0.0.1:7779"])
     quorate.add("calls:alice", 1, Bounds(limit="100/1m"))
 
-Use `Quorate` with threads, and `AsyncQuorate` with asyncio. `quorate.asgi` has a middleware.
+Use `Quorate` with threads or gevent, and `AsyncQuorate` with asyncio.
+`quorate.asgi` and `quorate.wsgi` have middleware.
 """
 
-from ._arguments import Bounds, Charge
+from ._arguments import Addition, Bounds, Charge
 from ._client import AsyncQuorate, Quorate
-from ._errors import HoldEnded, Mismatch, NotCounted, OverLimit, QuorateError, Unknown
+from ._errors import Contention, HoldEnded, Mismatch, NotCounted, OverLimit, QuorateError, Unknown
 from ._jobs import FailedCommit, Job
-from ._results import Added, Credits, Grant, GrantChange, Hold, Limit, Plan, Quota, Usage
+from ._results import Added, Counter, Credits, Entry, Grant, GrantChange, Hold, Limit, Plan, Quota, Usage
 
 __all__ = [
     "Added",
+    "Addition",
     "AsyncQuorate",
     "Bounds",
     "Charge",
+    "Contention",
+    "Counter",
     "Credits",
+    "Entry",
     "FailedCommit",
     "Grant",
     "GrantChange",

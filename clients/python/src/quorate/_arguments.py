@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+import json
 import operator
 import re
 from collections.abc import Mapping, Sequence
@@ -52,6 +54,16 @@ class Charge:
     bounds: Bounds | None = None
 
 
+@dataclass(frozen=True)
+class Addition:
+    """One counter's part of `add_many`, with the arguments of `add`."""
+
+    name: str
+    amount: int = 1
+    bounds: Bounds | None = None
+    key: str | None = None
+
+
 def parameters_of(bounds: Bounds | None) -> dict[str, object]:
     """Returns the bounds as query parameters, which are also valid as the fields of a JSON body."""
     if bounds is None:
@@ -68,6 +80,11 @@ def parameters_of(bounds: Bounds | None) -> dict[str, object]:
         else:
             parameters[field.name] = str(value) if isinstance(value, (str, int)) else list(value)
     return parameters
+
+
+def body_of(charges: Sequence[Charge]) -> str:
+    counters = [parameters_of(one.bounds) | {"name": one.name, "amount": digits(one.amount)} for one in charges]
+    return json.dumps({"counters": counters})
 
 
 def digits(amount: int) -> str:
@@ -97,14 +114,14 @@ def time_text(time: date | str) -> str:
     return time.isoformat()
 
 
-def key_header(key: str) -> dict[str, str]:
+def key_field(key: str) -> str:
     """Encodes a key as the other clients do, so that services in different languages can share it."""
-    if re.fullmatch("[ -~]+", key):
+    if key and key.isascii() and key.isprintable():
         # Without the quotes, HTTP would strip the spaces around the key, and the node would strip its own quotes.
-        return {"Idempotency-Key": '"' + re.sub(r'["\\]', r"\\\g<0>", key) + '"'}
-    if key == "" or re.search(r"[\x00-\x1f\x7f]|^ | \Z", key):
+        return '"' + key.replace("\\", "\\\\").replace('"', '\\"') + '"'
+    if key == "" or re.search(r"[\x00-\x1f\x7f\ud800-\udfff]|^ | \Z", key):
         raise ValueError(f"a key can't be empty, contain control characters, or be padded non-ASCII text; got {key!r}")
-    return {"Idempotency-Key": key}
+    return key
 
 
 def query_of(parameters: Mapping[str, object]) -> str:
@@ -112,9 +129,14 @@ def query_of(parameters: Mapping[str, object]) -> str:
 
 
 def path_of(*segments: str, **parameters: object) -> str:
-    # A proxy would normalize these away, and send the request to another route.
-    if any(segment in ("", ".", "..") for segment in segments):
-        raise ValueError('a name or an ID cannot be empty, "." or ".."')
-    path = "".join(f"/{quote(segment, safe='')}" for segment in segments)
-    query = query_of(parameters)
+    path = "".join(map(_segment, segments))
+    query = parameters and query_of(parameters)
     return f"{path}?{query}" if query else path
+
+
+@functools.lru_cache(maxsize=4_096)
+def _segment(text: str) -> str:
+    # A proxy would normalize these away, and send the request to another route.
+    if text in ("", ".", ".."):
+        raise ValueError('a name or an ID cannot be empty, "." or ".."')
+    return "/" + quote(text, safe="")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import atexit
 import functools
 import multiprocessing.util
@@ -10,18 +9,23 @@ import os
 import re
 import ssl
 import threading
+import time
 import weakref
-from collections.abc import Callable, Coroutine, Sequence
-from concurrent.futures import Future
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequence
+from contextlib import closing
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from . import _loop
 from ._arguments import Bounds, Charge, Duration, seconds_in
 from ._cluster import Cluster, Settings
+from ._counters import Counters
+from ._cursors import Cursor
+from ._customers import Customers
 from ._environment import nodes_from_environment
+from ._holds import Holds
 from ._jobs import Job, Jobs, OnCommitFailed, log_failed_commit
+from ._keys import Keys
 from ._node import check_url
-from ._operations import Operations
+from ._tasks import gather, in_event_loop, run
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -31,28 +35,44 @@ CHECK_TTL = 60
 """The TTL of the holds that the endpoint for gateways places."""
 
 
-class _Session:
-    """A client's state in one process."""
+class _Session(Counters, Holds, Customers):
+    """A client's operations and their state in one process."""
 
     def __init__(self, settings: Settings, on_commit_failed: OnCommitFailed) -> None:
-        cluster = Cluster(settings)
-        self.operations = Operations(cluster)
-        self.jobs = Jobs(cluster, on_commit_failed)
-        _all_jobs[self.jobs] = os.getpid()
+        self._cluster = Cluster(settings)
+        self._keys = Keys(self._cluster)
+        self._watches = set()
+        self._calls: set[object] = set()
+        self.jobs = Jobs(self._cluster, on_commit_failed)
+        _all_jobs[self.jobs] = os.getpid(), self._calls
         if multiprocessing.parent_process() is not None:
             _close_with_worker(os.getpid())
 
+    async def call(self, work: Coroutine[Any, Any, T]) -> T:
+        """Lets `close` wait for a call, even if its caller no longer does."""
+        token = object()
+        self._calls.add(token)
+        try:
+            return await work
+        finally:
+            self._calls.discard(token)
 
-# The jobs of each client, and their process. They outlive the client while a commit is being retried.
-_all_jobs: weakref.WeakKeyDictionary[Jobs, int] = weakref.WeakKeyDictionary()
+    async def close(self, timeout: Duration) -> None:
+        for watch in self._watches.copy():
+            watch.close()
+        await self.jobs.close(seconds_in(timeout), self._calls, is_exiting=False)
+        self._cluster.disconnect()
+
+
+# The jobs of each client, with their process and its calls. They outlive the client while a commit is being retried.
+_all_jobs: weakref.WeakKeyDictionary[Jobs, tuple[int, set[object]]] = weakref.WeakKeyDictionary()
 
 
 @atexit.register
-def _close_all(ends_jobs: bool = True) -> None:
+def _close_all() -> None:
     """Bills what the open blocks have reported, because the threads that are running them are about to be stopped."""
-    own = [jobs for jobs, pid in list(_all_jobs.items()) if pid == os.getpid()]
-    for closed in [_loop.submit(functools.partial(jobs.close, CLOSE_SECONDS, ends_jobs=ends_jobs)) for jobs in own]:
-        closed.result()
+    own = [(jobs, calls) for jobs, (pid, calls) in list(_all_jobs.items()) if pid == os.getpid()]
+    run(gather(jobs.close(CLOSE_SECONDS, calls, is_exiting=True) for jobs, calls in own))
 
 
 @functools.cache
@@ -61,7 +81,11 @@ def _close_with_worker(_pid: int) -> None:
 
     def close() -> None:
         # Unlike atexit, this can run before the other threads are joined, whose blocks must be left to finish.
-        _close_all(all(one.daemon or one is threading.current_thread() for one in threading.enumerate()))
+        deadline = time.monotonic() + CLOSE_SECONDS
+        for thread in threading.enumerate():
+            if not thread.daemon and thread is not threading.current_thread():
+                thread.join(max(0, deadline - time.monotonic()))
+        _close_all()
 
     multiprocessing.util.Finalize(None, close, exitpriority=0)
 
@@ -103,8 +127,6 @@ class _Client:
             raise ValueError("timeout must not be negative, and attempt_timeout must be positive")
         if tls is None and any(url.lower().startswith("https:") for url in urls):
             tls = ssl.create_default_context(cafile=os.environ.get("QUORATE_TLS_CA") or None)
-        # Given no context, httpx would load its certificates for each connection, even for plain HTTP.
-        tls = tls or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self._settings = Settings(urls, token, tls, seconds_in(timeout), seconds_in(attempt_timeout))
         self._on_commit_failed = on_commit_failed
         self._sessions: dict[int, _Session] = {}
@@ -139,69 +161,101 @@ class _Client:
         """Like `holding`, with the rules of `enforce`."""
         return Job(self._jobs, [charge], CHECK_TTL, is_check=True)
 
-    def _close(self, timeout: Duration) -> Future[None]:
-        return _loop.submit(functools.partial(self._jobs().close, seconds_in(timeout), ends_jobs=False))
-
 
 def _blocking(
-    operation: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T]],
+    operation: Callable[Concatenate[_Session, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Quorate, P], T]:
     def call(self: Quorate, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        operations = self._session().operations
-        return _loop.submit(lambda: operation(operations, *args, **kwargs)).result()
+        session = self._session()
+        return run(session.call(operation(session, *args, **kwargs)))
 
     functools.update_wrapper(call, operation)
     return call
 
 
 def _awaitable(
-    operation: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T]],
+    operation: Callable[Concatenate[_Session, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[AsyncQuorate, P], Coroutine[Any, Any, T]]:
     async def call(self: AsyncQuorate, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        operations = self._session().operations
-        return await asyncio.wrap_future(_loop.submit(lambda: operation(operations, *args, **kwargs)))
+        session = self._session()
+        return await in_event_loop(session.call(operation(session, *args, **kwargs)))
+
+    functools.update_wrapper(call, operation)
+    return call
+
+
+def _iterable(
+    operation: Callable[Concatenate[_Session, P], Cursor[T]],
+) -> Callable[Concatenate[Quorate, P], Generator[T, None, None]]:
+    def call(self: Quorate, /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+        with closing(operation(self._session(), *args, **kwargs)) as cursor:
+            while (items := run(cursor.next())) is not None:
+                yield from items
+
+    functools.update_wrapper(call, operation)
+    return call
+
+
+def _async_iterable(
+    operation: Callable[Concatenate[_Session, P], Cursor[T]],
+) -> Callable[Concatenate[AsyncQuorate, P], AsyncGenerator[T, None]]:
+    async def call(self: AsyncQuorate, /, *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
+        with closing(operation(self._session(), *args, **kwargs)) as cursor:
+            while (items := await in_event_loop(cursor.next())) is not None:
+                for item in items:
+                    yield item
 
     functools.update_wrapper(call, operation)
     return call
 
 
 class Quorate(_Client):
-    """The client for threads. Create one per process: it is safe to share, and to create before a fork.
+    """The client for threads and greenlets. Create one per process: it is safe to share, and to create before a fork.
 
     A call fails over between the nodes, and never applies a write twice. A write that doesn't succeed raises
     `NotCounted`, `Mismatch`, `HoldEnded` or `Unknown`, which is true for all of its attempts. A read raises
     `QuorateError`, and an invalid argument TypeError or ValueError. Amounts are ints of any size.
     """
 
-    add = _blocking(Operations.add)
-    add_all = _blocking(Operations.add_all)
-    enforce = _blocking(Operations.enforce)
-    value = _blocking(Operations.value)
-    consistent_value = _blocking(Operations.consistent_value)
-    quota = _blocking(Operations.quota)
-    hold = _blocking(Operations.hold)
-    hold_all = _blocking(Operations.hold_all)
-    commit = _blocking(Operations.commit)
-    void = _blocking(Operations.void)
-    extend = _blocking(Operations.extend)
-    plan = _blocking(Operations.plan)
-    set_plan = _blocking(Operations.set_plan)
-    clear_plan = _blocking(Operations.clear_plan)
-    set_override = _blocking(Operations.set_override)
-    end_override = _blocking(Operations.end_override)
-    activity = _blocking(Operations.activity)
-    grant_credits = _blocking(Operations.grant_credits)
-    revoke_credits = _blocking(Operations.revoke_credits)
-    credits = _blocking(Operations.credits)
-    usage = _blocking(Operations.usage)
-    usage_report = _blocking(Operations.usage_report)
+    add = _blocking(_Session.add)
+    add_all = _blocking(_Session.add_all)
+    add_many = _blocking(_Session.add_many)
+    set = _blocking(_Session.set)
+    delete = _blocking(_Session.delete)
+    enforce = _blocking(_Session.enforce)
+    value = _blocking(_Session.value)
+    consistent_value = _blocking(_Session.consistent_value)
+    get = _blocking(_Session.get)
+    get_many = _blocking(_Session.get_many)
+    available = _blocking(_Session.available)
+    quota = _blocking(_Session.quota)
+    sum = _blocking(_Session.sum)
+    list = _iterable(_Session.list)
+    watch = _iterable(_Session.watch)
+    hold = _blocking(_Session.hold)
+    hold_all = _blocking(_Session.hold_all)
+    commit = _blocking(_Session.commit)
+    void = _blocking(_Session.void)
+    extend = _blocking(_Session.extend)
+    plan = _blocking(_Session.plan)
+    set_plan = _blocking(_Session.set_plan)
+    clear_plan = _blocking(_Session.clear_plan)
+    set_override = _blocking(_Session.set_override)
+    end_override = _blocking(_Session.end_override)
+    activity = _blocking(_Session.activity)
+    grant_credits = _blocking(_Session.grant_credits)
+    revoke_credits = _blocking(_Session.revoke_credits)
+    credits = _blocking(_Session.credits)
+    usage = _blocking(_Session.usage)
+    usage_report = _blocking(_Session.usage_report)
 
     def close(self, timeout: Duration = CLOSE_SECONDS) -> None:
-        """Waits for pending calls, running jobs and their commits, and then closes the connections.
+        """Commits what running jobs have reported, waits for all commits and calls, and closes the connections.
 
-        Commits that are still being retried after `timeout` go to `on_commit_failed`.
+        Commits that are still being retried after `timeout` go to `on_commit_failed`. Watches end. The client stays
+        usable, so a job that has reported nothing yet is billed if it ends before the process does.
         """
-        self._close(timeout).result()
+        run(self._session().close(timeout))
 
     def __enter__(self) -> Quorate:
         return self
@@ -216,32 +270,41 @@ class AsyncQuorate(_Client):
     Canceling a call only stops the waiting: the write goes on, and counts at most once.
     """
 
-    add = _awaitable(Operations.add)
-    add_all = _awaitable(Operations.add_all)
-    enforce = _awaitable(Operations.enforce)
-    value = _awaitable(Operations.value)
-    consistent_value = _awaitable(Operations.consistent_value)
-    quota = _awaitable(Operations.quota)
-    hold = _awaitable(Operations.hold)
-    hold_all = _awaitable(Operations.hold_all)
-    commit = _awaitable(Operations.commit)
-    void = _awaitable(Operations.void)
-    extend = _awaitable(Operations.extend)
-    plan = _awaitable(Operations.plan)
-    set_plan = _awaitable(Operations.set_plan)
-    clear_plan = _awaitable(Operations.clear_plan)
-    set_override = _awaitable(Operations.set_override)
-    end_override = _awaitable(Operations.end_override)
-    activity = _awaitable(Operations.activity)
-    grant_credits = _awaitable(Operations.grant_credits)
-    revoke_credits = _awaitable(Operations.revoke_credits)
-    credits = _awaitable(Operations.credits)
-    usage = _awaitable(Operations.usage)
-    usage_report = _awaitable(Operations.usage_report)
+    add = _awaitable(_Session.add)
+    add_all = _awaitable(_Session.add_all)
+    add_many = _awaitable(_Session.add_many)
+    set = _awaitable(_Session.set)
+    delete = _awaitable(_Session.delete)
+    enforce = _awaitable(_Session.enforce)
+    value = _awaitable(_Session.value)
+    consistent_value = _awaitable(_Session.consistent_value)
+    get = _awaitable(_Session.get)
+    get_many = _awaitable(_Session.get_many)
+    available = _awaitable(_Session.available)
+    quota = _awaitable(_Session.quota)
+    sum = _awaitable(_Session.sum)
+    list = _async_iterable(_Session.list)
+    watch = _async_iterable(_Session.watch)
+    hold = _awaitable(_Session.hold)
+    hold_all = _awaitable(_Session.hold_all)
+    commit = _awaitable(_Session.commit)
+    void = _awaitable(_Session.void)
+    extend = _awaitable(_Session.extend)
+    plan = _awaitable(_Session.plan)
+    set_plan = _awaitable(_Session.set_plan)
+    clear_plan = _awaitable(_Session.clear_plan)
+    set_override = _awaitable(_Session.set_override)
+    end_override = _awaitable(_Session.end_override)
+    activity = _awaitable(_Session.activity)
+    grant_credits = _awaitable(_Session.grant_credits)
+    revoke_credits = _awaitable(_Session.revoke_credits)
+    credits = _awaitable(_Session.credits)
+    usage = _awaitable(_Session.usage)
+    usage_report = _awaitable(_Session.usage_report)
 
     async def close(self, timeout: Duration = CLOSE_SECONDS) -> None:
         """Like `Quorate.close`. It also waits for the calls whose tasks were canceled."""
-        await asyncio.wrap_future(self._close(timeout))
+        await in_event_loop(self._session().close(timeout))
 
     async def __aenter__(self) -> AsyncQuorate:
         return self

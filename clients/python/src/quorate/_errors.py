@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import datetime
 from types import MappingProxyType
+from typing import Any
 
 
 class QuorateError(Exception):
@@ -19,6 +21,7 @@ class QuorateError(Exception):
 
     status: int | None = None
     outage: bool = False
+    _problem: Mapping[str, Any] = MappingProxyType({})
 
     def __init__(self, code: str, detail: str) -> None:
         # Pickle, which task queues use for exceptions, passes these to the constructor again.
@@ -53,6 +56,20 @@ class OverLimit(NotCounted):
     headers: Mapping[str, str] = MappingProxyType({})
 
 
+class Contention(NotCounted):
+    """Other all-or-nothing requests were in the way. The amount may well fit, so try again, with a new key or ID.
+
+    The client does that itself until its timeout, unless you chose the key.
+
+    Attributes:
+        counter: The name of the counter where the requests met.
+        replayed: Whether this is the stored outcome of an earlier attempt with the same key.
+    """
+
+    counter: str = ""
+    replayed: bool = False
+
+
 class HoldEnded(QuorateError):
     """The hold is no longer live, so the call changed nothing. A new hold needs a new ID.
 
@@ -71,8 +88,10 @@ class Unknown(QuorateError):
     """The write is applied once or not at all, possibly later.
 
     Attributes:
-        key: The idempotency key, hold ID or grant ID with which repeating the call can't count twice. If the repeat of
-            a hold or a grant is rejected, the first call may still be applied, so void or revoke that ID.
+        key: The idempotency key, hold ID or grant ID with which repeating the call can't count twice.
+        repeat_by: If the client generated the key, the cluster soon forgets it. A repeat after this time is not sent,
+            and raises `Unknown` with the code `key-too-old`. None if the key is yours, or is an ID.
     """
 
     key: str = ""
+    repeat_by: datetime | None = None

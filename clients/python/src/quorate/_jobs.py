@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-import asyncio
-import concurrent.futures
 import logging
 import operator
+import os
 import random
 import threading
 import time
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
 from typing import Any, TypeVar
 
-from . import _loop
 from ._arguments import MAX_DIGITS, Charge, digits, duration_text
-from ._cluster import Cluster, Request
-from ._errors import HoldEnded, NotCounted, QuorateError, Unknown
-from ._operations import admission, check, hold_request, new_id, place, placement, placement_of_all
+from ._cluster import Cluster
+from ._errors import Contention, HoldEnded, NotCounted, QuorateError, Unknown
+from ._holds import admission, check, hold_request, place, placement, placement_of_all
+from ._keys import new_id
+from ._request import Request
+from ._tasks import Signal, Task, gather, in_event_loop, is_own_thread, run, set_later, wait
 
 T = TypeVar("T")
 
@@ -34,6 +35,7 @@ REPEAT_SECONDS = 45 * 60
 """A failing commit is reported this long before its hold's retention ends, so that it can still be repeated."""
 RETRIES_PER_SECOND = 200
 """In an outage, the pauses between retries grow with the number of jobs, to keep their total rate near this."""
+CLOSE_POLL_SECONDS = 0.005
 
 log = logging.getLogger("quorate")
 
@@ -71,13 +73,14 @@ class Job:
     When the block ends, the last `report` is counted, even after an exception or a cancellation, and even beyond the
     hold and the limits, because the work is done. Without a report, the whole amount is counted, or nothing if the
     block raised. If the cluster is unavailable then, the block exits after the client's timeout, and the client keeps
-    retrying in the background for an hour. If the process is killed, the holds expire, and nothing is counted.
+    retrying in the background for an hour. Closing the client commits what the block has reported by then. If the
+    process is killed instead, the holds expire, and nothing is counted.
 
     Don't open the block inside a generator that a web framework streams. After a disconnect, the framework may abandon
     the generator, which keeps the block open until it is garbage collected. The README shows what to do instead.
 
     Attributes:
-        id: The ID of the holds.
+        id: The ID of the holds. It can change until the block is entered.
         headers: The RateLimit headers as of the placement, if there is only one counter.
         values: Each counter's value after its commit or void, once that is confirmed.
     """
@@ -93,11 +96,13 @@ class Job:
         self._expires_at: dict[str, float] = {}
         # The garbage collector can end the block on a thread that has this lock.
         self._lock = threading.RLock()
-        self._has_ended = False
-        self._ended = asyncio.Event()
-        self._abandoned = asyncio.Event()  # Set if the client is closed before the holds are settled.
-        self._placed: concurrent.futures.Future[None] = _loop.uncancelable_future()
-        self._settled: concurrent.futures.Future[None] | None = None
+        self._has_exited = False
+        self._commits: dict[str, int] | None = None  # What to count, once the block or a shutdown has decided that.
+        self._ended: Signal[None] = Signal()
+        self._abandoned: Signal[None] = Signal()  # Set if the client is closed before the holds are settled.
+        self._placed: Signal[Exception | None] = Signal()
+        self._settled: Signal[None] = Signal()
+        self._pid: int | None = None  # The process that has entered the block.
 
     def report(self, amount: int, name: str | None = None) -> None:
         """Sets the total that the block has used so far. It doesn't block, so call it for every chunk of a stream.
@@ -113,7 +118,7 @@ class Job:
             RuntimeError: The block has ended.
         """
         with self._lock:
-            if self._has_ended:
+            if self._has_exited:
                 raise RuntimeError("the job has ended, so report inside its block")
             try:
                 self._reports |= self._checked(_whole(amount), name)
@@ -133,179 +138,217 @@ class Job:
 
     def __enter__(self) -> Job:
         try:
-            self._start()
-            self._placed.result()
+            run(self._start())
         except BaseException:
-            self._end(has_succeeded=False)
+            self._exit(has_succeeded=False)
             raise
         return self
 
     async def __aenter__(self) -> Job:
         try:
-            self._start()
-            await asyncio.wrap_future(self._placed)
+            await in_event_loop(self._start())
         except BaseException:
-            self._end(has_succeeded=False)
+            self._exit(has_succeeded=False)
             raise
         return self
 
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
-        self._end(has_succeeded=failure is None)
-        assert self._settled is not None
-        if _may_wait(failure):
-            concurrent.futures.wait([self._settled], self._jobs().patience)
+        self._exit(has_succeeded=failure is None)
+        if self._may_wait(failure):
+            run(self._settling())
 
     async def __aexit__(self, failure: type[BaseException] | None, *_: object) -> None:
         # This comes before any await, because Starlette cancels every await of a request whose client has gone.
-        self._end(has_succeeded=failure is None)
-        assert self._settled is not None
-        if not _may_wait(failure):
-            return
-        settled = asyncio.wrap_future(self._settled)
-        try:
-            await asyncio.wait([settled], timeout=self._jobs().patience)
-        finally:
-            settled.cancel()
+        self._exit(has_succeeded=failure is None)
+        if self._may_wait(failure):
+            await in_event_loop(self._settling())
 
-    def _start(self) -> None:
-        if self._settled is not None:
+    async def _start(self) -> None:
+        if self._pid is not None:
             raise RuntimeError("a job can be entered only once")
-        jobs = self._jobs()
-        self._settled = _loop.submit(lambda: jobs.run(self))
+        self._pid = os.getpid()
+        Task(self._jobs().run(self))
+        if error := await self._placed:
+            raise error
 
-    def _end(self, *, has_succeeded: bool) -> None:
+    def _exit(self, *, has_succeeded: bool) -> None:
         with self._lock:
-            if self._has_ended:
+            if self._has_exited:
                 return
-            self._has_ended = True
-            if has_succeeded:
-                self._reports = self._amounts | self._reports
-        _loop.current_loop().call_soon_threadsafe(self._ended.set)
+            self._has_exited = True
+            used = self._amounts | self._reports if has_succeeded else self._reports
+            committed = self._commits
+            self._end(used)
+        for name, amount in used.items():
+            if committed is not None and amount != committed.get(name, 0):
+                message = "a job on %r used %d, but was billed %d, because the client was closed while it ran"
+                log.error(message, name, amount, committed.get(name, 0))
+
+    def _end(self, commits: dict[str, int]) -> None:
+        with self._lock:
+            if self._commits is None and self._pid == os.getpid():
+                self._commits = dict(commits)
+                # A finalizer may have interrupted the client, so the commits must start on another thread.
+                set_later(self._ended)
+
+    def _may_wait(self, failure: type[BaseException] | None) -> bool:
+        """The garbage collector closes an abandoned generator on any thread, such as a loop's or the client's."""
+        return failure is not GeneratorExit and not is_own_thread() and self._pid == os.getpid()
+
+    async def _settling(self) -> None:
+        await wait(self._settled, timeout=self._jobs().patience)
 
 
 class Jobs:
-    """The jobs of one client. Its methods run on the client's event loop."""
+    """The jobs of one client."""
 
     def __init__(self, cluster: Cluster, on_commit_failed: OnCommitFailed) -> None:
         self.patience = max(cluster.settings.timeout, cluster.settings.attempt_timeout)
         self._cluster, self._on_commit_failed = cluster, on_commit_failed
-        self._all: dict[Job, asyncio.Future[None]] = {}
+        self._all: set[Job] = set()
 
     async def run(self, job: Job) -> None:
         """Returns once the job's holds are settled or given up."""
-        if len(self._all) >= MAX_JOBS:
-            error = NotCounted("too-many-calls", f"{MAX_JOBS} jobs are running, or their commits are being retried")
-            return job._placed.set_exception(error)
-        self._all[job] = asyncio.get_running_loop().create_future()
         try:
+            if len(self._all) >= MAX_JOBS:
+                reason = f"{MAX_JOBS} jobs are running, or their commits are being retried"
+                return job._placed.set(NotCounted("too-many-calls", reason))
+            self._all.add(job)
             try:
-                sent_at = time.monotonic()
-                job.headers = await self._place(job)
+                sent_at = await self._cluster.outlast_contention(lambda left: self._place(job, left))
             except Exception as error:
+                job._end({})
                 # The caller must not get this frame. Clearing it, as unittest's assertRaises does, would end the task.
-                job._placed.set_exception(error.with_traceback(None))
+                job._placed.set(error.with_traceback(None))
                 # A hold may be placed, and would then block the customer's balance until it expires.
                 if isinstance(error, (Unknown, HoldEnded)):
                     await self._settle(job, {})
                 return
             job._expires_at = dict.fromkeys(job._amounts, sent_at + job._ttl)
-            job._placed.set_result(None)
-            extensions = [asyncio.create_task(self._keep_live(job, name, sent_at)) for name in job._amounts]
-            await job._ended.wait()
-            await asyncio.gather(self._settle(job, job._reports), *extensions)
+            job._placed.set(None)
+            for name in job._amounts:
+                Task(self._keep_live(job, name, sent_at))
+            await job._ended
+            await self._settle(job, job._commits or {})
         finally:
-            self._all.pop(job).set_result(None)
+            self._all.discard(job)
+            job._settled.set(None)
 
-    async def close(self, timeout: float, *, ends_jobs: bool) -> None:
-        if ends_jobs:
-            for job in self._all:
-                job._end(has_succeeded=False)
-        drained = asyncio.create_task(self._cluster.drain())
-        await asyncio.wait([drained, *self._all.values()], timeout=timeout)
-        drained.cancel()
-        settling = [job for job in self._all if job._has_ended and job._placed.done()]
-        for job in settling:
-            job._abandoned.set()
-        await asyncio.gather(*(self._all[job] for job in settling))
-        await self._cluster.disconnect()
+    async def close(self, timeout: float, calls: Collection[object], *, is_exiting: bool) -> None:
+        """Commits what has been reported, and waits for that and for `calls`.
 
-    async def _place(self, job: Job) -> dict[str, str]:
-        cluster, charges = self._cluster, job._charges
-        if job._is_check:
-            return await place(cluster, check(charges[0], job.id, holds=True))
-        if len(charges) == 1:
-            return await place(cluster, _for_job(placement(charges[0], job.id, job._ttl, admission)))
-        await cluster.send(_for_job(placement_of_all(charges, job.id, job._ttl)))
-        return {}
+        A job that has used nothing yet keeps its holds, so that it is billed if it ends, unless the process is exiting.
+        """
+        deadline = time.monotonic() + timeout
+        while True:
+            for job in self._all.copy():
+                if is_exiting or any(job._reports.copy().values()):
+                    with job._lock:
+                        job._end(job._reports)
+            ended = [job for job in self._all.copy() if job._commits is not None]
+            if not (ended or calls) or time.monotonic() >= deadline:
+                break
+            await wait(timeout=CLOSE_POLL_SECONDS)
+        for job in ended:
+            set_later(job._abandoned)
+        for job in ended:
+            if job._placed.is_set:
+                await job._settled
+
+    async def _place(self, job: Job, timeout: float) -> float:
+        """Returns when the holds were requested."""
+        cluster, charges, sent_at = self._cluster, job._charges, time.monotonic()
+        try:
+            if job._is_check:
+                job.headers = await place(cluster, check(charges[0], job.id, holds=True), timeout)
+            elif len(charges) == 1:
+                request = _for_job(placement(charges[0], job.id, job._ttl, admission))
+                job.headers = await place(cluster, request, timeout)
+            else:
+                await cluster.send(_for_job(placement_of_all(charges, job.id, job._ttl)), timeout)
+        except Contention:
+            job.id = new_id()
+            raise
+        return sent_at
 
     async def _keep_live(self, job: Job, name: str, sent_at: float) -> None:
-        request = _for_job(hold_request("POST", name, job.id, "extend", ttl=duration_text(job._ttl)))
         # An extension must get past a frozen node before the hold expires.
         attempt_timeout = min(self._cluster.settings.attempt_timeout, job._ttl / 6)
         while True:
-            await _until(job._ended, asyncio.sleep(sent_at + job._ttl / 3 - time.monotonic()))
-            if job._has_ended:
+            await wait(job._ended, timeout=sent_at + job._ttl / 3 - time.monotonic())
+            if job._commits is not None:
                 return
-            sent_at = time.monotonic()
+            request = _for_job(hold_request("POST", name, job.id, "extend", ttl=duration_text(job._ttl)))
+            request.stop, sent_at = job._ended, time.monotonic()
             try:
-                if await _until(job._ended, self._cluster.send(request, attempt_timeout=attempt_timeout)):
-                    job._expires_at[name] = sent_at + job._ttl
+                await self._cluster.send(request, attempt_timeout=attempt_timeout)
+                job._expires_at[name] = sent_at + job._ttl
             except HoldEnded as error:
                 # Others can take the room of an expired hold, but the forced commit still counts.
-                if not job._has_ended:
+                if job._commits is None:
                     log.warning("a running job lost its hold on %r: %s", name, error)
                 return
             except QuorateError as error:
                 log.debug("could not extend a hold on %r: %s", name, error)
 
     async def _settle(self, job: Job, amounts: dict[str, int]) -> None:
-        await asyncio.gather(*(self._settle_hold(job, name, amounts.get(name, 0)) for name in job._amounts))
+        await gather(self._settle_hold(job, name, amounts.get(name, 0)) for name in job._amounts)
 
     async def _settle_hold(self, job: Job, name: str, amount: int) -> None:
         if amount:
             request = hold_request("POST", name, job.id, "commit", body=digits(amount), force="")
         else:
             request = hold_request("DELETE", name, job.id)
+        request = _for_job(request)
+        request.stop = job._abandoned
         deadline = time.monotonic() + SETTLE_SECONDS
         timeout: float | None = None
         needs_report = amount != 0
         failure: QuorateError = Unknown("no-response", "the client was closed before the commit had a response")
-        while time.monotonic() < deadline and not job._abandoned.is_set():
+        while time.monotonic() < deadline and not job._abandoned.is_set:
+            sending = Task(self._cluster.send(request, timeout))
+            await wait(sending, job._abandoned)
+            if not sending.is_set:
+                break
             try:
-                if hold := await _until(job._abandoned, self._cluster.send(_for_job(request), timeout)):
-                    job.values[name] = hold.value
-                    return
+                job.values[name] = sending.result().value
+                return
             except QuorateError as error:
                 failure = error
             if not isinstance(failure, Unknown) or (not amount and len(self._all) > MAX_JOBS_FOR_VOIDS):
                 break
             if needs_report and _seconds_to_repeat(job, name) <= REPEAT_SECONDS:
                 needs_report = False
-                self._report(job, name, amount, failure)
+                await self._report(job, name, amount, failure)
             timeout = 0  # From now on, each round is one attempt.
             pause = random.uniform(0.5, 1.5) * max(1, len(self._all) / RETRIES_PER_SECOND)
-            await _until(job._abandoned, asyncio.sleep(pause))
+            await wait(job._abandoned, timeout=pause)
         if needs_report:
-            self._report(job, name, amount, failure)
+            await self._report(job, name, amount, failure)
 
-    def _report(self, job: Job, name: str, amount: int, error: QuorateError) -> None:
+    async def _report(self, job: Job, name: str, amount: int, error: QuorateError) -> None:
         repeat_by = datetime.now(timezone.utc) + timedelta(seconds=_seconds_to_repeat(job, name))
         commit = FailedCommit(name, job.id, amount, repeat_by)
-        try:
-            self._on_commit_failed(commit, error)
-        except Exception:
-            log.exception("on_commit_failed raised an exception")
-            log_failed_commit(commit, error)
+
+        def call_back() -> None:
+            try:
+                self._on_commit_failed(commit, error)
+            except Exception:
+                log.exception("on_commit_failed raised an exception")
+                log_failed_commit(commit, error)
+            finally:
+                done.set(None)
+
+        # On the timers' thread, the application gets one at a time.
+        turn, done = Signal[None](), Signal[None]()
+        turn.notify(call_back)
+        set_later(turn)
+        await done
 
 
 def _whole(amount: Any) -> int:
     is_exact_float = isinstance(amount, float) and amount.is_integer() and abs(amount) < 2**53
     return int(amount) if is_exact_float else operator.index(amount)
-
-
-def _may_wait(failure: type[BaseException] | None) -> bool:
-    """The garbage collector closes an abandoned generator on any thread, such as an event loop's or the client's."""
-    return failure is not GeneratorExit and not _loop.is_own_thread()
 
 
 def _seconds_to_repeat(job: Job, name: str) -> float:
@@ -314,17 +357,4 @@ def _seconds_to_repeat(job: Job, name: str) -> float:
 
 def _for_job(request: Request[T]) -> Request[T]:
     """Each hold is a row on every node, so a job's is kept only for as long as its commit is retried."""
-    return replace(request, headers={"Idempotency-TTL": duration_text(RETENTION_SECONDS)})
-
-
-async def _until(event: asyncio.Event, work: Coroutine[Any, Any, T]) -> T | None:
-    """Returns the result of `work`, or cancels it and returns None once `event` is set."""
-    task, interruption = asyncio.create_task(work), asyncio.create_task(event.wait())
-    await asyncio.wait([task, interruption], return_when=asyncio.FIRST_COMPLETED)
-    interruption.cancel()
-    if task.done():
-        return task.result()
-    task.cancel()
-    # If it fails instead, asyncio would log that its error was never retrieved.
-    task.add_done_callback(lambda _: task.cancelled() or task.exception())
-    return None
+    return replace(request, retention=duration_text(RETENTION_SECONDS))

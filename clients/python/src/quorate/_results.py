@@ -41,6 +41,8 @@ class Limit:
 
 
 def _limits(json: Json) -> tuple[Limit, ...]:
+    if "limits" not in json:
+        return ()
     return tuple(
         Limit(
             policy=one["policy"],
@@ -50,7 +52,7 @@ def _limits(json: Json) -> tuple[Limit, ...]:
             remaining=int(one["remaining"]),
             resets_in=None if one["resetsInMs"] is None else one["resetsInMs"] / 1000,
         )
-        for one in json.get("limits", ())
+        for one in json["limits"]
     )
 
 
@@ -83,6 +85,39 @@ def added_of(json: Json) -> Added:
         over_limit=json.get("overLimit", False),
         replayed=json.get("replayed", False),
     )
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A counter that exists.
+
+    Attributes:
+        ttl: The seconds until it expires, or None if it doesn't.
+        replayed: After `set`, whether an earlier attempt had set it.
+    """
+
+    value: int
+    ttl: float | None
+    replayed: bool = False
+
+
+@dataclass(frozen=True)
+class Counter:
+    """A counter's value and its stock.
+
+    Attributes:
+        held: The sum of its live holds. Those that take stock are negative.
+        available: The value minus what negative holds reserve, which is the most that `Bounds(min=0)` lets you take.
+    """
+
+    name: str
+    value: int
+    held: int
+    available: int
+
+
+def counter_of(json: Json) -> Counter:
+    return Counter(json["name"], int(json["value"]), int(json["held"]), int(json["available"]))
 
 
 @dataclass(frozen=True)
@@ -149,6 +184,7 @@ class Plan:
         overrides: The live overrides.
         bounds: The limits in effect, after the subscription and the overrides.
         warning: Set after a change if the customer has credits that the plan won't spend.
+        replayed: Whether an earlier attempt with the same key had made the change. The plan is then the current one.
     """
 
     plan: str | None
@@ -156,10 +192,18 @@ class Plan:
     overrides: tuple[Json, ...]
     bounds: Json | None
     warning: str | None = None
+    replayed: bool = False
 
 
 def plan_of(json: Json) -> Plan:
-    return Plan(json["plan"], json["assignment"], tuple(json["overrides"]), json["bounds"], json.get("warning"))
+    return Plan(
+        plan=json["plan"],
+        assignment=json["assignment"],
+        overrides=tuple(json["overrides"]),
+        bounds=json["bounds"],
+        warning=json.get("warning"),
+        replayed=json.get("replayed", False),
+    )
 
 
 @dataclass(frozen=True)

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import inspect
-import json
-import logging
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping
-from contextlib import AsyncExitStack
-from http import HTTPStatus
 from typing import Any, Literal
 
-from ._arguments import Bounds, Charge
+from ._arguments import Bounds
 from ._client import AsyncQuorate
-from ._errors import OverLimit, QuorateError
-from ._jobs import Job
+from ._middleware import Bill, Options, Rejection, is_preflight, is_success
+from ._tasks import in_event_loop
 
 __all__ = ["QuorateMiddleware"]
 
@@ -23,30 +19,26 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 App = Callable[[Scope, Receive, Send], Awaitable[None]]
 
-log = logging.getLogger("quorate")
-
-_REJECTIONS = {
-    "quota-exceeded": "the quota is used up",
-    "rate-limited": "too many requests",
-    "blocked": "the account is blocked",
-    "no-plan": "the account has no plan",
-}
+# The messages that start a response, and the status of those that have none.
+_HEADS = {"http.response.start": 0, "websocket.http.response.start": 0, "websocket.accept": 101}
 
 
 class QuorateMiddleware:
-    """Charges each HTTP request to a counter, adds the RateLimit headers, and responds with 429 if it doesn't fit.
+    """Charges each request to a counter, adds the RateLimit headers, and responds with 429 if it doesn't fit.
 
-    Put it inside your authentication and CORS middleware. WebSockets pass without a check.
+    Put it inside your authentication and CORS middleware. A WebSocket handshake is checked like any other request, and
+    a CORS preflight is not.
 
     Args:
-        client: Close it at shutdown, so that pending commits are delivered.
+        client: The middleware closes it at the end of the app's lifespan, so that pending commits are delivered.
         name: Returns the counter's name for a request, and may be async. Names appear in logs, so use a customer's ID
             rather than an API key.
         fail: What happens in an outage. "closed" responds with 503, and "open" admits requests without billing them.
             Nothing else fails open: an invalid token, a TLS failure or a name without a policy gets a 500.
         cost: An amount, or a function that returns one. 0 is free, but is rejected if nothing remains.
         charge: "upfront" takes one write, and its charge stays if the app fails. "on-success" holds the cost, and
-            charges it only if the response's status is below 400.
+            charges it when a billable status is sent.
+        billable: Takes the status and the scope. By default, 2xx, 304 and an accepted WebSocket (101) are billable.
         bounds: The limits or the rate, for counters without a policy.
         skip: Returns true for a request that is free.
     """
@@ -60,62 +52,85 @@ class QuorateMiddleware:
         fail: Literal["open", "closed"],
         cost: int | Callable[[Scope], int] = 1,
         charge: Literal["upfront", "on-success"] = "upfront",
+        billable: Callable[[int, Scope], bool] = is_success,
         bounds: Bounds | None = None,
         skip: Callable[[Scope], bool] | None = None,
     ) -> None:
-        if fail not in ("open", "closed") or charge not in ("upfront", "on-success"):
-            raise ValueError('fail must be "open" or "closed", and charge must be "upfront" or "on-success"')
-        self._app, self._client, self._name, self._fail = app, client, name, fail
-        self._cost, self._charge, self._bounds, self._skip = cost, charge, bounds, skip
+        self._app, self._client, self._name, self._skip = app, client, name, skip
+        self._options = Options(client, fail, cost, charge, bounds, billable)
+        self._has_lifespan = False
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or (self._skip is not None and self._skip(scope)):
+        if scope["type"] == "lifespan":
+            return await self._lifespan(scope, receive, send)
+        if not _is_checked(scope) or (self._skip is not None and self._skip(scope)):
             return await self._app(scope, receive, send)
         name: Any = self._name(scope)
-        cost = self._cost(scope) if callable(self._cost) else self._cost
-        charge = Charge(await name if inspect.isawaitable(name) else name, cost, self._bounds)
-        job: Job | None = None
-        headers: Mapping[str, str] = {}
+        bill = Bill(self._options, scope, await name if inspect.isawaitable(name) else name)
 
-        async def send_with_headers(message: Message) -> None:
-            if message["type"] == "http.response.start":
+        async def send_and_settle(message: Message) -> None:
+            if message["type"] in _HEADS:
                 # The work is done by now, so it is billed even if the response can't be delivered.
-                if job is not None and message["status"] < 400:
-                    job.report(cost)
-                message = {**message, "headers": [*message.get("headers", ()), *_encoded(headers)]}
+                bill.settle(message.get("status", _HEADS[message["type"]]))
+                message = {**message, "headers": [*(message.get("headers") or ()), *_encoded(bill.headers)]}
+            elif message["type"] == "websocket.close":
+                bill.settle(403)
             await send(message)
 
-        async with AsyncExitStack() as stack:
-            try:
-                if self._charge == "on-success" and cost != 0:
-                    job = await stack.enter_async_context(self._client._checking(charge))
-                    job.report(0)
-                    headers = job.headers
-                else:
-                    headers = await self._client.enforce(charge.name, cost, charge.bounds)
-            except OverLimit as error:
-                detail = _REJECTIONS.get(error.code, "this request cannot be counted")
-                return await _respond(send, 429, error.code, detail, error.headers)
-            except QuorateError as error:
-                log.warning("could not check a request of %r: %s", charge.name, error)
-                if not (error.outage and self._fail == "open"):
-                    return await _respond_unchecked(send, error)
-            await self._app(scope, receive, send_with_headers)
+        try:
+            rejection = await in_event_loop(bill.check())
+            if rejection is not None:
+                return await _reject(scope, receive, send, rejection)
+            await self._app(scope, receive, send_and_settle)
+        finally:
+            bill.cancel()
+        if bill.job is not None and not self._has_lifespan:
+            # Nothing may close the client, but a server that shuts down waits for its requests.
+            await in_event_loop(bill.job._settling())
+
+    async def _lifespan(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Closes the client last, because after a SIGTERM, uvicorn exits without running Python's exit handlers."""
+        has_received = False
+
+        async def receiving() -> Message:
+            nonlocal has_received
+            has_received = self._has_lifespan = True
+            return await receive()
+
+        async def sending(message: Message) -> None:
+            if message["type"].startswith("lifespan.shutdown"):
+                await self._client.close()
+            await send(message)
+
+        try:
+            await self._app(scope, receiving, sending)
+        except Exception:
+            # This is how an app without a lifespan, such as Django, says so.
+            if has_received:
+                raise
+        if not has_received:
+            for phase in "startup", "shutdown":
+                await receiving()
+                await sending({"type": f"lifespan.{phase}.complete"})
 
 
-async def _respond_unchecked(send: Send, error: QuorateError) -> None:
-    """The error's own message is for the operator, and must not reach the end user."""
-    if error.outage or error.code == "too-many-calls":
-        await _respond(send, 503, "limit-unavailable", "the limit cannot be checked right now", {"Retry-After": "1"})
-    else:
-        await _respond(send, 500, "internal-error", "the limit cannot be checked", {})
+def _is_checked(scope: Scope) -> bool:
+    if scope.get("method") == "OPTIONS":
+        return not is_preflight({name.decode("latin-1"): text.decode("latin-1") for name, text in scope["headers"]}.get)
+    return scope["type"] in ("http", "websocket")
 
 
-async def _respond(send: Send, status: int, code: str, detail: str, headers: Mapping[str, str]) -> None:
-    body = json.dumps({"title": HTTPStatus(status).phrase, "status": status, "code": code, "detail": detail}).encode()
-    fields = {**headers, "Content-Type": "application/problem+json", "Content-Length": str(len(body))}
-    await send({"type": "http.response.start", "status": status, "headers": _encoded(fields)})
-    await send({"type": "http.response.body", "body": body})
+async def _reject(scope: Scope, receive: Receive, send: Send, rejection: Rejection) -> None:
+    kind = "http"
+    if scope["type"] == "websocket":
+        kind = "websocket.http"
+        if (await receive())["type"] != "websocket.connect":
+            return
+        if "websocket.http.response" not in (scope.get("extensions") or {}):
+            return await send({"type": "websocket.close"})  # The server responds with 403.
+    head = {"status": rejection.status.value, "headers": _encoded(rejection.headers)}
+    await send({"type": f"{kind}.response.start", **head})
+    await send({"type": f"{kind}.response.body", "body": rejection.body})
 
 
 def _encoded(headers: Mapping[str, str]) -> list[tuple[bytes, bytes]]:

@@ -58,7 +58,10 @@ def with_django():
     from django.conf import settings
     from django.core.cache import cache
 
-    backends = {"django-redis": "django_redis.cache.RedisCache", "django": "django.core.cache.backends.redis.RedisCache"}
+    backends = {
+        "django-redis": "django_redis.cache.RedisCache",
+        "django": "django.core.cache.backends.redis.RedisCache",
+    }
     settings.configure(CACHES={"default": {"BACKEND": backends[library], "LOCATION": url}})
 
     def request(key):
