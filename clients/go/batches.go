@@ -22,6 +22,8 @@ const (
 	maxBatchBytes = 128 << 10
 	// An attempt with more than maxBatchedBytes goes alone.
 	maxBatchedBytes = 4096
+	// One in leaderCheck writes takes the batch route even if it is alone, to learn whether its node is the leader.
+	leaderCheck = 100
 	// batchPause is how long attempts go alone to a node that has turned a batch away, as a proxy may for its path or size.
 	batchPause = 5 * time.Second
 )
@@ -41,6 +43,7 @@ type batcher struct {
 	timer *time.Timer
 	// inFlight counts the requests of this round. A new round starts when those of the last one have proved slow.
 	inFlight, round int
+	attempts        int
 	pausedUntil     time.Time
 }
 
@@ -72,7 +75,9 @@ func (b *batcher) send(ctx context.Context, r *request, timeout time.Duration) r
 		b.mu.Unlock()
 		return b.node.exchange(ctx, r, timeout)
 	}
-	if b.inFlight < requestsInFlight {
+	b.attempts++
+	hasRoom := b.inFlight < requestsInFlight
+	if hasRoom && (b != &b.node.writes || b.attempts%leaderCheck != 0) {
 		b.inFlight++
 		defer b.release(b.round)
 		b.mu.Unlock()
@@ -82,6 +87,9 @@ func (b *batcher) send(ctx context.Context, r *request, timeout time.Duration) r
 	it := &item{fields: fields, deadline: now.Add(timeout), done: make(chan struct{})}
 	if b.queue = append(b.queue, it); len(b.queue) == 1 {
 		b.timer = time.AfterFunc(maxBatchDelay, b.startRound)
+	}
+	if hasRoom {
+		b.flush()
 	}
 	b.mu.Unlock()
 
@@ -213,7 +221,7 @@ func (b *batcher) read(response *http.Response, got *reply, items []*item) {
 		}
 		if at := *line.Index; at >= 0 && at < len(items) && items[at] != nil {
 			it := items[at]
-			it.reply = reply{status: line.Status, outcome: line.Outcome, header: line.Headers, body: line.Body, wasResent: got.wasResent}
+			it.reply = reply{status: line.Status, outcome: line.Outcome, header: lineHeaders(line.Headers), body: line.Body, wasResent: got.wasResent}
 			items[at] = nil
 			close(it.done)
 		}
@@ -227,10 +235,15 @@ type batchLine struct {
 	Index   *int            `json:"index"`
 	Status  int             `json:"status"`
 	Outcome string          `json:"outcome"`
-	Headers lineHeaders     `json:"headers"`
+	Headers json.RawMessage `json:"headers"`
 	Body    json.RawMessage `json:"body"`
 }
 
-type lineHeaders map[string]string
+// lineHeaders are parsed on demand, because most successes need none of them.
+type lineHeaders json.RawMessage
 
-func (h lineHeaders) Get(name string) string { return h[name] }
+func (h lineHeaders) Get(name string) string {
+	var fields map[string]string
+	_ = json.Unmarshal(h, &fields) // A line without headers is taken for a proxy's.
+	return fields[name]
+}

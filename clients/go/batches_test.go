@@ -170,6 +170,14 @@ func TestBusyWritesMoveToTheLeaderAndLeaveItIfItFails(t *testing.T) {
 	equal(t, "0", c.first(true).index)
 }
 
+func TestALoneCallerLearnsWhetherItsNodeIsTheLeader(t *testing.T) {
+	c, name := connect(t)
+	c.current.Store(0)
+	c.nodes[0].writes.attempts = leaderCheck - 1
+	equal(t, "1", must(c.Add(background, name, 1, nil)).Value)
+	equal(t, "true", c.leader.Load() != nil)
+}
+
 func TestKeysThatAreNotUTF8StayApart(t *testing.T) {
 	equal(t, "false", addRequest("a", 1, Bounds{}).withKey("\xff").isBatchable)
 }

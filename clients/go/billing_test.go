@@ -15,10 +15,10 @@ func TestCloseBillsWhatRunningJobsHaveReportedAndWaitsForTheOthers(t *testing.T)
 	c, _ := connect(t)
 	started, cut, results := make(chan struct{}), make(chan struct{}), make(chan error, 2)
 	for _, work := range []func(context.Context, *Job) error{
-		func(ctx context.Context, job *Job) error {
+		func(_ context.Context, job *Job) error {
 			_ = job.Report(53)
 			started <- struct{}{}
-			<-ctx.Done()
+			until(func() bool { return job.Report(53) != nil })
 			close(cut)
 			equal(t, "true", job.Report(54) != nil)
 			return nil
@@ -37,6 +37,16 @@ func TestCloseBillsWhatRunningJobsHaveReportedAndWaitsForTheOthers(t *testing.T)
 	ctx, cancel := context.WithCancel(background)
 	cancel()
 	equal(t, "<nil> 153+0 <nil> <nil>", c.Close(ctx), state(direct, name), <-results, <-results)
+}
+
+func TestWorkKeepsItsContextAfterItReturns(t *testing.T) {
+	c, name := connect(t)
+	var kept context.Context
+	is(t, c.WithHold(background, name, 1, nil, func(ctx context.Context, _ *Job) error {
+		kept = ctx
+		return nil
+	}), nil)
+	is(t, kept.Err(), nil)
 }
 
 // expiring is a context whose deadline passes when it is canceled.

@@ -17,7 +17,7 @@ const (
 // [http.Server.Shutdown], with the same context.
 //
 // Running jobs have until ctx ends to finish, but at least a second. If ctx has no deadline, they have [Config.Timeout].
-// Close then commits what each has reported, and cancels its context. A job that has reported nothing goes on.
+// Close then commits what each has reported, after which [Job.Report] fails. A job that has reported nothing goes on.
 //
 // Close waits for those jobs and for the commits until [Config.Timeout] after the end of ctx. If that isn't enough, it
 // passes the commits that are still being retried to [Config.OnCommitFailed], and returns the context's error. The commits

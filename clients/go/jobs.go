@@ -33,8 +33,8 @@ type Job struct {
 	header http.Header
 	// reportTo names the counters that Report applies to.
 	reportTo []string
-	// interrupt cancels the context of the work, and stopExtending that of the extensions.
-	interrupt, stopExtending context.CancelFunc
+	// stopExtending is nil until the holds are placed.
+	stopExtending context.CancelFunc
 	// settled is closed once the job has ended, and each hold's commit or void is done or given up.
 	settled chan struct{}
 
@@ -71,9 +71,9 @@ func (j *Job) ReportTo(name string, amount int64) error { return j.report([]stri
 func (j *Job) report(names []string, amount int64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.isCutShort {
+	if hold := j.holdOn(names[0]); j.isCutShort && hold != nil && hold.used != amount {
 		j.isCutShort = false
-		log.Printf("quorate: a job reported %d to %q after Close had billed its previous report", amount, names)
+		log.Printf("quorate: a job reported %d to %q after Close had billed %d, which stands", amount, hold.name, hold.used)
 	}
 	if j.hasEnded {
 		return errors.New("quorate: the job has ended, because its function has returned or the client is closed")
@@ -118,7 +118,7 @@ func (j *Job) reportTheRest() {
 // The client extends the hold while work runs. WithHold then waits for the commit, even if ctx has ended, because the
 // process may be about to exit. If the cluster is unavailable, it returns after the client's timeout, and the client
 // keeps retrying in the background for an hour. Call [Client.Close] before the process exits: if work is still running,
-// that counts its last report, and cancels its context. If the process dies, the hold expires, and nothing is counted.
+// that counts its last report, and later ones fail. If the process dies, the hold expires, and nothing is counted.
 func (c *Client) WithHold(
 	ctx context.Context, name string, amount int64, options *JobOptions, work func(context.Context, *Job) error,
 ) error {
@@ -183,12 +183,10 @@ func (c *Client) runJob(
 	if ttl == 0 {
 		ttl = defaultTTL
 	}
-	ctx, interrupt := context.WithCancel(ctx)
-	defer interrupt()
 	var job *Job
 	err := c.withID(ctx, "", func(id string, deadline time.Time) error {
 		job = c.newJob(id, ttl, charges)
-		job.reportTo, job.interrupt = reportTo, interrupt
+		job.reportTo = reportTo
 		return job.start(func() (headers, error) { return place(job, deadline) })
 	})
 	if err != nil {

@@ -58,7 +58,7 @@ func (c *Client) leave(n *node) *node {
 }
 
 // servedWrites moves later writes toward the leader, because any other node has to forward them. Only the response to a
-// batch says whether its node is the leader, so a client that is never busy stays where it is.
+// batch says whether its node is the leader.
 func (c *Client) servedWrites(n *node, isLeader bool) {
 	if isLeader {
 		c.leader.Store(n)

@@ -41,7 +41,7 @@ func (j *Job) end(hasSucceeded bool) {
 	j.settle()
 }
 
-// cutShort ends the job if it has reported any usage, and asks its work to stop, because no more of it can be billed.
+// cutShort ends the job if it has reported any usage.
 func (j *Job) cutShort() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -49,7 +49,6 @@ func (j *Job) cutShort() {
 		if hold.used != 0 && !j.hasEnded {
 			j.isCutShort = true
 			j.settle()
-			j.interrupt()
 		}
 	}
 }
