@@ -17,6 +17,11 @@ const POLICIES = parsePolicies(`policies:
       trial: { limit: 1000/month }
       pro: { limit: [10000/month, 6000/week] }
       flat: { limit: unlimited/month }
+  strict:
+    prefix: "strict:"
+    expire: never
+    history: 3
+    plans: { free: { limit: 100/month }, trial: { limit: 1000/month }, pro: { limit: 6000/month } }
   plain: { prefix: "plain:", expire: never, plans: { trial: { limit: 1000/month } } }
 `);
 
@@ -138,3 +143,49 @@ test('going back to the original anchor undoes a move, and a new subscription st
   await use(7);
   t.deepEqual(await months(), ['04-14..05-14 trial 601', '04-20..05-20 pro 7']);
 });
+
+for (const [name, then, between] of [
+  ['api:a', 'free', 0],
+  ['api:a', 'free', 5],
+  ['strict:a', null, 0],
+] as const)
+  test(`a trial that ended in ${then ?? 'no plan'}, with ${between} used since, is extended without a second allowance`, async (t) => {
+    const { subscribe, use, left, months, travelTo } = await customer(t, '01-10', name);
+    const trialUntil = (day: string) =>
+      subscribe({ plan: 'trial', anchor: on(day), until: on(day), then: then ? { plan: then } : {} });
+    await trialUntil('01-17');
+    await use(600);
+    travelTo('01-18');
+    if (between > 0) await use(between);
+    await trialUntil('01-20');
+    await subscribe({ plan: 'free' });
+    await trialUntil('01-20');
+    t.is(await left(), 400 - between);
+    await use(400 - between);
+    travelTo('01-21');
+    await trialUntil('01-25');
+    t.is(await left(), 0);
+    t.deepEqual(await months(), [
+      '12-17..01-17 trial 600',
+      ...(between > 0 ? [`01-17..01-20 free ${between}`] : []),
+      `01-17..01-20 trial ${400 - between}`,
+      '01-20..01-25 trial 0',
+    ]);
+    await subscribe({ plan: 'pro', anchor: on('01-21') });
+    t.is(await left(), 6_000);
+  });
+
+for (const name of ['api:a', 'plain:a'])
+  test(`another day as the anchor of ${name} moves the end of the period, unless it is today`, async (t) => {
+    const { subscribe, use, left, travelTo } = await customer(t, '01-02', name);
+    await subscribe({ plan: 'trial', anchor: 15 });
+    await use(1_000);
+    await subscribe({ plan: 'trial', anchor: 18 });
+    travelTo('01-17');
+    t.is(await left(), 0);
+    travelTo('01-18');
+    await use(1_000);
+    travelTo('01-20');
+    await subscribe({ plan: 'trial', anchor: 20 });
+    t.is(await left(), 1_000);
+  });

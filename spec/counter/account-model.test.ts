@@ -48,6 +48,9 @@ const RARE_WITH_MOVES = [
   'an end was moved earlier',
   'an end was moved later',
   'a period with holds was moved',
+  'an end was moved to a day',
+  'a plan was resumed after other usage',
+  'a plan was resumed without other usage',
 ];
 
 for (const [title, workload, rare] of [

@@ -331,13 +331,21 @@ class Run {
     const model = this.#model;
     const boundsNow = () => policyOf(model.plan, this.#expiry, false).resolve('', model.now).bounds;
     const [before, { end }, cap] = [boundsNow(), model.period, this.#caps.get(nameOf(model.period))];
-    const period = model.moveTo(model.now + HOUR * (0.5 + this.#random.below(400)));
+    const [random, { name, allowance }] = [this.#random, model.plan];
+    const time = model.now + HOUR * (0.5 + random.below(random.pick([10, 400])));
+    const anchor = random.chance(0.2) ? 1 + random.below(7) : time;
+    const period = model.moveTo(anchor, random.chance(0.5) ? random.pick(PLANS) : {});
+    const resumed = anchor === time && model.plan.name !== name ? model.resume() : undefined;
+    if (resumed !== undefined || model.plan.allowance < allowance) this.#excuse();
+    if (resumed !== undefined)
+      this.#seen.add(`a plan was resumed ${resumed.lines.size > 1 ? 'after' : 'without'} other usage`);
+    if (period !== undefined && anchor !== time) this.#seen.add('an end was moved to a day');
     if (period !== undefined) {
       this.#caps.set(nameOf(period), cap ?? 0);
       this.#seen.add(`an end was moved ${period.end < end ? 'earlier' : 'later'}`);
       if (model.heldIn(period) > 0) this.#seen.add('a period with holds was moved');
     }
-    const moves = movesBetween(before, boundsNow());
+    const moves = movesBetween(before, boundsNow(), model.now);
     this.#send({ type: 'assign', assignment: '', change: changeOf('subscription'), moves }, 'counted');
   }
 

@@ -465,10 +465,18 @@ export const operations: Generators<Operation> = {
           type: fc.constant('assign'),
           assignment: fc.string(),
           change: text,
-          moves: fc.array(fc.record({ before: plannedLimit, after: plannedLimit }), {
-            minLength: 1,
-            maxLength: 2,
-          }),
+          moves: fc.array(
+            fc.record({
+              before: plannedLimit,
+              after: plannedLimit,
+              start: fc.nat(),
+              resumes: fc.constantFrom('', 'trial'),
+            }),
+            {
+              minLength: 1,
+              maxLength: 2,
+            },
+          ),
         },
         { requiredKeys: ['type', 'assignment', 'change'] },
       ),

@@ -20,7 +20,7 @@ export interface Assign extends Authored {
   readonly decide?: Decide | undefined;
   /** For the activity. Omitted if it changes nothing but the revision. */
   readonly change?: Change | undefined;
-  /** Only with a `change`, and omitted if it leaves the anchor alone. */
+  /** Only with a `change`, and omitted if it can't move or resume a period. */
   readonly moves?: readonly PeriodMove[] | undefined;
 }
 

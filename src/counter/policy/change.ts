@@ -81,7 +81,7 @@ function operationOf(
   decide: (stored: Assigned, untilOf: UntilOf, now: number) => ChangeVerdict,
 ): Assign {
   const decideNow = ({ assignment, value, now }: ChangeContext): ChangeVerdict => {
-    const movesTo = (plan: Plan) => movesBetween(policy.resolve(assignment, now).bounds, plan.bounds);
+    const movesTo = (plan: Plan) => movesBetween(policy.resolve(assignment, now).bounds, plan.bounds, now);
     let failure = null as ChangeVerdict | null;
     const untilOf: UntilOf = (until, subscription) => {
       if (until !== PERIOD_END) return until;

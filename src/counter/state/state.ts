@@ -30,6 +30,7 @@ import {
   VerdictWriter,
 } from '../entries/keys.ts';
 import { CLOCK_SET_BACK_MS, droppedAt, forgottenAt } from '../limits/meters.ts';
+import { withResumable } from '../limits/moves.ts';
 import { type Assignment, NO_ASSIGNMENT } from '../limits/policy.ts';
 import { withGaps } from '../limits/retention.ts';
 import { withinMaxPeriods } from '../limits/usage.ts';
@@ -321,7 +322,9 @@ function applyOperations(state: CounterState, batch: OperationBatch, context: Ap
   if (batch.keyed.length > 0)
     ({ value, entries, assignment, verdicts } = applyKeys({ value, entries, assignment }, batch, context));
   reportSharedLine(value, batch, context);
-  const summary = operations.length === 0 ? NOTHING : summaryOf(initial, time);
+  const brief = operations.length === 0 ? NOTHING : summaryOf(initial, time);
+  const resumes = operations.some((one) => one.type === 'assign' && one.moves?.some((move) => move.resumes));
+  const summary = resumes ? withResumable(brief, initial, time) : brief;
   const replayed =
     initial.account && operations.some(isRefund) ? { ...summary, account: initial.account } : summary;
   const before = reportsTotal || !isTooLarge(replayed.total) ? replayed : masked(replayed);

@@ -38,6 +38,8 @@ export interface Line {
 export interface Period {
   readonly unit: Plan['unit'];
   anchor: number;
+  /** As in the plan, whereas `anchor` is the same for all times that give the same weeks. */
+  givenAnchor: number;
   zone: number;
   readonly start: number;
   end: number;
@@ -174,7 +176,17 @@ export class AccountModel {
     const start = earlier.findLast(isAdjacent)?.end ?? end - length;
     const status = { firstWrite: now, wasHeld: false, history: 0, isCut: false };
     const amounts = { allowance: 0, overage: Infinity, total: 0, waived: 0 };
-    return { unit, anchor, zone, start, end, ...status, ...amounts, lines: new Map() };
+    return {
+      unit,
+      anchor,
+      givenAnchor: cycle.anchor,
+      zone,
+      start,
+      end,
+      ...status,
+      ...amounts,
+      lines: new Map(),
+    };
   }
 
   heldIn(period: Period): number {
@@ -206,14 +218,58 @@ export class AccountModel {
     this.#charged = new Set();
   }
 
-  /** Gives weeks a future time as their anchor. The open one then ends there, or at the first new boundary from its own end on. */
-  moveTo(anchor: number): Period | undefined {
+  /**
+   * Gives weeks a day or a future time as their anchor. The open one then ends on that day, unless it is today. Or it ends at that
+   * time, or at the first new boundary from its own end on.
+   */
+  moveTo(anchor: number, plan: Partial<Plan> = {}): Period | undefined {
     const old = this.period;
-    this.plan = { ...this.plan, anchor };
-    if (!this.periods.includes(old) || this.periods.includes(this.period)) return undefined;
+    this.plan = { ...this.plan, ...plan, anchor };
+    return this.periods.includes(old) ? this.#move(old) : undefined;
+  }
+
+  #move(old: Period): Period | undefined {
+    const { period, plan } = this;
+    if (this.periods.includes(period)) return undefined;
+    const { anchor, zone } = plan;
+    if (anchor <= 7) {
+      const start =
+        this.now - ((this.now - FIRST_MONDAY - (anchor - 1) * LENGTHS.day + zone * HOUR) % LENGTHS.week);
+      if (this.now - start < LENGTHS.day && start !== old.start) return undefined;
+      return Object.assign(old, { anchor, givenAnchor: anchor, zone, end: start + LENGTHS.week });
+    }
     let end = anchor;
     while (end - LENGTHS.week >= old.end) end -= LENGTHS.week;
-    return Object.assign(old, { anchor: anchor % LENGTHS.week, zone: 0, end });
+    return Object.assign(old, { anchor: anchor % LENGTHS.week, givenAnchor: anchor, zone: 0, end });
+  }
+
+  /** Follows a move to a future time and another plan. If that plan's week has just ended at its anchor, what it used still counts. */
+  resume(): Period | undefined {
+    const { now, plan, periods } = this;
+    const lapsed = periods
+      .filter(({ end, givenAnchor }) => end === givenAnchor && end <= now && now < end + LENGTHS.week)
+      .sort((a, b) => a.end - b.end)
+      .at(-1);
+    if (lapsed === undefined || usedIn(lapsed) <= 0 || !lapsed.lines.has(plan.name)) return undefined;
+    const open = periods.includes(this.period)
+      ? this.period
+      : periods.find((one) => one.givenAnchor === lapsed.givenAnchor && this.#isOpen(one));
+    if (open?.lines.has(plan.name)) return undefined;
+    const { anchor, givenAnchor, zone, history, end } = lapsed;
+    const next = open ?? {
+      ...this.period,
+      anchor,
+      givenAnchor,
+      zone,
+      history,
+      start: end,
+      end: end + LENGTHS.week,
+    };
+    if (open === undefined) this.#books.periods.push(next);
+    lineOf(next, plan.name);
+    next.waived -= usedIn(lapsed);
+    next.allowance = plan.allowance;
+    return this.#move(next) ?? next;
   }
 
   add(amount: number, isForced: boolean): Verdict {
