@@ -229,7 +229,12 @@ function explainedBy(
       : tooSmall.policy === bill
         ? `the customer has only ${left} left`
         : `${nameOf(tooSmall)} has only ${left} left`;
-    const text = `${CONSEQUENCES[mode]}: the latest call needed ${digits(amount)}, but ${room}.`;
+    const consequence = CONSEQUENCES[mode].replace(/^Calls/, 'Large calls');
+    const rest =
+      mode === 'enforce'
+        ? " Smaller calls are accepted. Until one is, a gateway's checks of 0 may fail."
+        : '';
+    const text = `${consequence}: one needed ${digits(amount)}, but ${room}.${rest}`;
     return { cause: 'Call too large', limit: tooSmall.policy, text };
   }
   const rate = finite.find((limit) => isRate(limit) && limits.includes(limit.policy));

@@ -39,6 +39,7 @@ func check(name string, cost int64, bounds Bounds, kind string) request {
 	r.key, r.forgetsRejection, r.timeout = newID(), kind == "hold", maxCheckTime
 	options := bounds.query()
 	options.Set("cost", digits(cost))
+	options.Set("report", "false")
 	options.Set(kind, r.key)
 	r.limit = options.Encode()
 	return r

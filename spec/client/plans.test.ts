@@ -273,7 +273,7 @@ test.serial('quorate plan explains a rejection, and lifts it', async (t) => {
     ],
   });
   t.like(await run('add api:r/1 3'), { code: 2 });
-  t.regex((await run('plan show api:r/1')).output, /^Calls are rejected: the latest call needed 3, /);
+  t.regex((await run('plan show api:r/1')).output, /^Large calls are rejected: one needed 3, /);
   t.regex((await run('plan clear api:r/1')).output, /^Subscription +none$/m);
   t.regex((await run('plan show paid:x')).output, /^Calls are rejected: no plan/);
   t.like(await run('add paid:x'), { code: 2 });

@@ -67,7 +67,7 @@ export class Gateway {
       return { type: performance.now() < this.#downUntil ? 'outage' : 'busy', error };
     }
     const id = hold === undefined ? `request=${randomId()}` : `hold=${hold.id}`;
-    const headers = { 'Quorate-Limit': `cost=${cost}&${id}`, ...this.#headers };
+    const headers = { 'Quorate-Limit': `cost=${cost}&report=false&${id}`, ...this.#headers };
     const request = { method: 'GET', path: `/gateway/${encodeURIComponent(name)}`, headers } as const;
     const start = performance.now();
     const deadline = start + this.#timeoutMs;

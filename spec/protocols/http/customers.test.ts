@@ -176,7 +176,7 @@ test('a rejection explains the verdict for as long as the same call would fail',
   t.deepEqual(verdict(await customer('api:a')), {
     cause: 'Call too large',
     limit: 'month',
-    text: 'Calls are rejected: the latest call needed 70, but the customer has only 40 left.',
+    text: "Large calls are rejected: one needed 70, but the customer has only 40 left. Smaller calls are accepted. Until one is, a gateway's checks of 0 may fail.",
   });
   await send('PUT /counter/api:a/plan', '{"plan": "paced"}');
   t.regex(verdict(await customer('api:a')).text, /the burst of 5 never admits that much/);

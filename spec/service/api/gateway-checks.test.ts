@@ -1,6 +1,7 @@
 /** What a check does to a counter's TTL, to a retry and to later checks, through `/gateway` and Envoy's rate limit service alike. */
 import { readFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
+import { Quorate } from '../../../clients/js/src/quorate.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
 import { descriptor, rateLimitClient } from '../../protocols/grpc/rate-limit-client.ts';
@@ -115,6 +116,42 @@ for (const protocol of ['http', 'grpc'] as const) {
     t.is(await check('billed=a', 0), 'OK');
   });
 }
+
+for (const kind of ['window', 'bucket', 'total', 'billed', 'own'])
+  test(`a check that fails by a report says when to retry, and passes once an amount has fit (${kind})`, async (t) => {
+    const { next, checks } = await start(t);
+    const entry = `${kind}=a`;
+    t.is(await checks.http(entry, 2000, '&report=false'), 'OVER_LIMIT');
+    t.is(await checks.http(entry, 0), 'OK');
+    await checks.http(entry, 1);
+    t.is(await checks.http(entry, 2000), 'OVER_LIMIT');
+    const headers = { 'Quorate-Limit': 'limit=1000/1m&cost=0' };
+    const response = await ask(next().port, 'GET', `/gateway/edge%2F${entry}`, { headers });
+    t.is(response.status, 429);
+    t.true(Number(response.headers['retry-after']) > 0);
+    t.is(await checks.grpc(entry, 1), 'OK');
+    for (const check of [checks.http, checks.grpc]) t.is(await check(entry, 0), 'OK');
+  });
+
+test('an oversized cost on an unused counter fails checks only until an amount fits', async (t) => {
+  const { checks } = await start(t);
+  const codes = [];
+  for (const cost of [0, 2000, 0, 1, 0]) codes.push(await checks.http('billed=a', cost));
+  t.deepEqual(codes, ['OK', 'OVER_LIMIT', 'OVER_LIMIT', 'OK', 'OK']);
+});
+
+test("a cost that the middleware rejects doesn't block its free routes", async (t) => {
+  const { next } = await start(t);
+  const quorate = new Quorate({ nodes: [`http://127.0.0.1:${next().port}`], timeout: 60_000 });
+  const statuses = [];
+  for (const cost of [0, 2000, 0]) {
+    const handler = quorate.middleware.fetch({ name: () => 'edge/billed=a', cost, fail: 'closed' })(
+      () => new Response(),
+    );
+    statuses.push((await handler(new Request('http://127.0.0.1/'))).status);
+  }
+  t.deepEqual(statuses, [200, 429, 200]);
+});
 
 test('a hold that a check places and commits leaves a permanent counter permanent', async (t) => {
   const { clock, request, read, checks } = await start(t);

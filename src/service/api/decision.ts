@@ -20,9 +20,10 @@ import type {
 } from './execute.ts';
 import { holdKey, type KeyName, requestKey, withKey } from './keys.ts';
 import { accountRead, logUnknownPlan, planUnknown } from './policies.ts';
-import { admissionFailure, type Charge, explainRejection, type ReplyTiming } from './quotas.ts';
+import { admissionFailure, type Charge, explainRejection, type ReplyTiming, secondsOf } from './quotas.ts';
 import { isolated, unavailable } from './reasons.ts';
 import type { Api } from './service.ts';
+import { type Note, neededBy } from './shortfalls.ts';
 
 /** The fraction of --max-keys from which gateways' request IDs are ignored. Any end user can make a gateway send them, and they must not crowd out other keys. */
 const MAX_KEY_USAGE_FOR_GATEWAYS = 0.5;
@@ -48,6 +49,8 @@ export interface GatewayCheck {
   readonly key?: KeyName | null;
   /** The ID of a hold to place instead of adding. The gateway commits or voids it once it knows the response. */
   readonly hold?: string | null;
+  /** Set if the amount is no report of work that is done. */
+  readonly isUpfront?: boolean;
 }
 
 export type Decision<Reply extends Decided = Decided> = Judged<Reply> | Unjudged;
@@ -126,27 +129,48 @@ export function preview(gateway: Gateway, request: GatewayCheck, done: OnDecisio
   const { service } = gateway;
   const { add } = request;
   let read: Result<'linearizable read'> | undefined;
-  let needed: bigint | Unavailable | Unknown | undefined = isQuery(add) ? undefined : add.amount;
+  let note: Note | Unavailable | Unknown | null | undefined = isQuery(add) ? undefined : null;
   const decide = () => {
-    if (read === undefined || needed === undefined) return;
+    if (read === undefined || note === undefined) return;
     if (read.type !== 'read') return done(failed(gateway, counter, read));
-    if (typeof needed !== 'bigint') return done(failed(gateway, counter, needed));
-    const decision = queried(gateway, { counter, add: { ...add, amount: needed } }, read);
-    if (isQuery(add) && needed > 1n && isAdmission(decision)) service.shortfalls.clear(counter, needed);
+    if (note === null) return done(queried(gateway, request, read));
+    if ('type' in note) return done(failed(gateway, counter, note));
+    const decision = queriedUnder(note, gateway, request, read);
+    if (note.value > 0n && isAdmission(decision)) service.shortfalls.clear(counter, note);
     done(decision);
   };
   gateway.execute(accountRead(counter, service), (result) => {
     read = result;
     // A failure doesn't wait for the other read, and a request that is shed doesn't start it.
-    if (result.type !== 'read') needed ??= result;
+    if (result.type !== 'read') note ??= result;
     decide();
   });
-  if (needed === undefined)
-    service.shortfalls.needed(counter, (found) => {
-      if (needed !== undefined) return;
-      needed = found;
+  if (note === undefined)
+    service.shortfalls.read(counter, (found) => {
+      if (note !== undefined) return;
+      note = found;
       decide();
     });
+}
+
+/** Decides a check of 0. */
+function queriedUnder(
+  note: Note,
+  gateway: Gateway,
+  { counter, add }: GatewayCheck,
+  read: Read,
+): Decision<never> {
+  const judge = (amount: bigint) => queried(gateway, { counter, add: { ...add, amount } }, read);
+  const needed = neededBy(note.value, valueAt(read.state, read.time).total);
+  const decision = judge(needed);
+  if (needed === 1n || decision.type !== 'judged' || decision.verdict.type !== 'over limit') return decision;
+  const { verdict } = decision;
+  if ((verdict.retryAt ?? Infinity) <= note.until) return decision;
+  // The room may never come, but the note ends.
+  const plain = judge(1n);
+  if (!isAdmission(plain)) return plain;
+  const headers = { ...verdict.headers, 'Retry-After': `${secondsOf(note.until - read.time)}` };
+  return { ...decision, verdict: { ...verdict, headers, retryAt: note.until } };
 }
 
 function isAdmission(decision: Decision): boolean {
@@ -235,9 +259,9 @@ function looksBlocked(service: Api['service'], counter: string): boolean {
 }
 
 function charge(gateway: Gateway, request: GatewayCheck, key: KeyName | null, done: OnDecision): void {
-  const { counter, add } = request;
+  const { counter, add, isUpfront } = request;
   gateway.execute(
-    { type: 'operations', counter, operations: [key === null ? add : withKey(add, key)] },
+    { type: 'operations', counter, operations: [key === null ? add : withKey(add, key)], isUpfront },
     (result) => {
       const reason = key === null ? null : keyFailureOf(result);
       if (reason !== null) {

@@ -68,6 +68,8 @@ export type CounterWrite =
       readonly operations: readonly BatchedOperation[];
       /** How many client commands were merged into each operation, for metrics. Defaults to 1. */
       readonly merged?: number;
+      /** Set if the work hasn't been done yet, so that a rejection leaves no note (shortfalls.ts). */
+      readonly isUpfront?: boolean | undefined;
     };
 
 /** Adds to several counters, or places a hold on each. Metrics and allowances see it as one request. */

@@ -12,6 +12,7 @@ import type { Add } from '../../counter/ops/add.ts';
 import type { Policies } from '../../counter/policy/policies.ts';
 import type { Value } from '../../counter/value.ts';
 import type { Execute, Principal, Result, Unavailable, Unknown } from './execute.ts';
+import type { Note } from './shortfalls.ts';
 
 /** Everything that a client protocol needs from the node. */
 export interface Api {
@@ -155,10 +156,10 @@ export interface NodeService {
     restored(counter: string): void;
   };
   readonly shortfalls: {
-    /** Reads the room that a gateway's check of 0 must find in `counter`. That is 1, unless an amount has just failed to fit. */
-    needed(counter: string, done: (needed: bigint | Unavailable | Unknown) => void): void;
-    /** Call this when a check has found that room. */
-    clear(counter: string, needed: bigint): void;
+    /** Reads the note that an amount which didn't fit in `counter` has left for a gateway's checks of 0. */
+    read(counter: string, done: (note: Note | Unavailable | Unknown) => void): void;
+    /** Call this when a check has passed in spite of the note. */
+    clear(counter: string, note: Note): void;
   };
   readonly policyMetrics: PolicyEvents;
   /** Reports a counter's value to `watcher` until the returned function is called. */

@@ -1,8 +1,10 @@
 /**
  * Makes a gateway's checks of 0 fail once a cost hasn't fit (docs/envoy.md, "LLM tokens"). An enforced limit rejects a report of 300
  * when 100 remain, and those 100 would let every later check pass. So the rejection leaves a note in a hidden counter,
- * which all nodes share: the room that a check must find. The note expires when the limit resets.
+ * which all nodes share: the room that a check must find. The note expires when the limit resets. It also has the counter's total,
+ * and applies only while that is unchanged, so an amount that fits ends it without touching it.
  */
+import { between } from '../../counter/accounts/ledger.ts';
 import { roomBelow } from '../../counter/limits/bounds.ts';
 import { CALENDAR_MS } from '../../counter/limits/calendar.ts';
 import {
@@ -11,19 +13,34 @@ import {
   boundsIn,
   isEntryOperation,
 } from '../../counter/operation.ts';
-import { isDefaultTtl, valueAt } from '../../counter/value.ts';
+import { expiresAt, isDefaultTtl, valueAt } from '../../counter/value.ts';
 import type { Decided, Execute, Request, Result, Unavailable, Unknown } from './execute.ts';
 import { shadowName } from './names.ts';
-import { type Charge, quotasOf, remainingIn, retryTimeOf } from './quotas.ts';
+import { type Charge, MAX_UNITS, quotasOf, remainingIn, retryTimeOf } from './quotas.ts';
 import type { NodeService } from './service.ts';
 
 /** A `max` never resets, so its note lasts this long, unless there is more room before. */
 const MAX_NOTE_MS = CALENDAR_MS.month;
 
-interface Shortfall {
-  readonly needed: bigint;
+/** A note's value is the room, followed by this many low bits of the total. Both fit in the digits of an operation. */
+const TOTAL_BITS = 48;
+
+export interface Note {
+  /** It is 0 if there is no note. */
+  readonly value: bigint;
   /** A Unix time in milliseconds. */
   readonly until: number;
+}
+
+/** The room that a check of 0 must find in a counter with this total. */
+export function neededBy(note: bigint, total: bigint): bigint {
+  const applies = note > 0n && BigInt.asUintN(TOTAL_BITS, note - total) === 0n;
+  return applies ? note >> BigInt(TOTAL_BITS) : 1n;
+}
+
+interface Shortfall {
+  readonly needed: bigint;
+  readonly until: Note['until'];
 }
 
 /** No client can write to a shadow counter, so none has a shadow counter of its own. */
@@ -51,23 +68,27 @@ export class Shortfalls {
   }
 
   /** See `NodeService.shortfalls`. */
-  needed(counter: string, done: (needed: bigint | Unavailable | Unknown) => void): void {
+  read(counter: string, done: (note: Note | Unavailable | Unknown) => void): void {
     this.#execute(
       { type: 'linearizable read', counter: noteName(counter), all: false, isEager: true },
-      (read) => done(read.type === 'read' ? valueAt(read.state, read.time).total || 1n : read),
+      (read) => {
+        if (read.type !== 'read') return done(read);
+        const note = valueAt(read.state, read.time);
+        done({ value: note.total, until: expiresAt(note, read.time) ?? read.time });
+      },
     );
   }
 
   /** See `NodeService.shortfalls`. A later note stays. */
-  clear(counter: string, needed: bigint): void {
-    this.#write(counter, { type: 'delete', only: [{ type: 'equal', total: needed }] }, () => {});
+  clear(counter: string, { value }: Note): void {
+    this.#write(counter, { type: 'delete', only: [{ type: 'equal', total: value }] }, () => {});
   }
 
   /** Whether it adds more than 1 under limits that a gateway may check: those of a policy, or a gateway's own. */
   #mayFallShort(request: Request): boolean {
     if (request.type === 'all or nothing') return request.holdTtl === null;
     if (request.type === 'sum') return request.amount > 1n && this.#node.policyOf(request.counter) !== null;
-    if (request.type !== 'operations') return false;
+    if (request.type !== 'operations' || request.isUpfront) return false;
     for (const one of request.operations) {
       const addition = additionIn(one);
       if (addition !== null && addition.amount > 1n)
@@ -81,10 +102,13 @@ export class Shortfalls {
     const shortfall = rejection && shortfallOf(rejection.charge, rejection.reply);
     if (rejection === null || shortfall === null) return void done();
     const { counter } = rejection;
+    const { total } = rejection.reply.result.value;
     // A client that keeps asking must not cause a write each time.
-    if ((this.#node.peek(noteName(counter))?.value.total ?? 0n) >= shortfall.needed) return void done();
+    const known = this.#node.peek(noteName(counter))?.value.total ?? 0n;
+    if (neededBy(known, total) >= shortfall.needed) return void done();
+    const note = (shortfall.needed << BigInt(TOTAL_BITS)) + BigInt.asUintN(TOTAL_BITS, total);
     const expiry = { type: 'at', time: shortfall.until, keepsFirst: false } as const;
-    this.#write(counter, { type: 'set', total: shortfall.needed, expiry, only: [] }, done);
+    this.#write(counter, { type: 'set', total: note, expiry, only: [] }, done);
   }
 
   /** If it fails, one more check passes, and the next report writes the note. */
@@ -127,7 +151,7 @@ function shortfallOf(charge: Charge, { result, time }: Decided): Shortfall | nul
     ends.push(time + MAX_NOTE_MS);
   }
   let needed = 1n;
-  for (const one of needs) if (one > needed) needed = one;
+  for (const one of needs) if (one > needed) needed = between(1n, one, MAX_UNITS);
   if (needed === 1n) return null;
   return { needed, until: Math.ceil(retryTimeOf(charge, result, time) ?? Math.max(...ends)) };
 }

@@ -51,6 +51,7 @@ def check(charge: Charge, check_id: str, *, holds: bool) -> Request[dict[str, st
     if re.search("[:/=]None($|[:/])|^[^:]*:$", charge.name):
         raise ValueError(f"the name {charge.name!r} was built from a missing value")
     options = parameters_of(charge.bounds) | {"cost": digits(charge.amount), "hold" if holds else "request": check_id}
+    options["report"] = "false"
     request = Request("POST", path_of("gateway", charge.name), admission, name=charge.name, key=check_id)
     request.check, request.stores_rejection, request.is_batchable = query_of(options), not holds, False
     return request

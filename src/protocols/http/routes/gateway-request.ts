@@ -51,9 +51,15 @@ const COST: Parameter<bigint> = {
     );
   },
   description:
-    'The amount to add, by default 1. A cost of 0 adds nothing, and is rejected if nothing remains, or if the last cost did not fit.',
+    'The amount to add, by default 1. A cost of 0 adds nothing, and is rejected if nothing remains, or if the last reported cost did not fit.',
   schema: { type: 'integer', minimum: 0 },
 };
+
+const REPORT = choice(
+  'report',
+  ['true', 'false'],
+  'Set to `false` if the cost is charged before the work. Its rejection then leaves later checks of 0 alone.',
+);
 
 function idParameter(name: string, description: string): Parameter<string> {
   const parse = (text: string) => {
@@ -74,7 +80,7 @@ const HOLD = idParameter(
 );
 
 /** The parameters of Quorate-Limit. The other bounds are left out, because they could make a counter permanent. */
-export const OPTIONS = [...LIMIT_PARAMETERS, KEY, ID, ADDRESS, COST, REQUEST, HOLD, STATUS];
+export const OPTIONS = [...LIMIT_PARAMETERS, KEY, ID, ADDRESS, COST, REPORT, REQUEST, HOLD, STATUS];
 
 const NODE = choice(
   'node',
@@ -103,6 +109,7 @@ export interface GatewayRequest {
   readonly key: KeyName | null;
   /** The ID of the hold to place, or null to add. */
   readonly hold: string | null;
+  readonly isUpfront: boolean;
   /** The status of a rejection. */
   readonly status: number;
   readonly overloadStatus: Readonly<Record<OverloadScope, number>>;
@@ -134,6 +141,7 @@ export function gatewayRequestOf({
     add,
     key,
     hold,
+    isUpfront: options.get(REPORT) === 'false',
     status,
     overloadStatus: parseOverload(fields.valuesOf('quorate-overload').join('&')),
   };

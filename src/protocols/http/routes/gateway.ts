@@ -59,7 +59,7 @@ const logsOf = perApp(({ log }) => gatewayLogs(log));
 function serve(call: Call, done: Respond): void {
   const { app, client } = call;
   const request = gatewayRequestOf(call);
-  const { counter, add, key, hold } = request;
+  const { counter, add, key, hold, isUpfront } = request;
   if (counter === null) return void done(denied(request, 'uncountable', 'the ID is not valid'));
   authorize(client, 'add', counter);
   const gateway = {
@@ -68,7 +68,7 @@ function serve(call: Call, done: Respond): void {
     metrics: app.metrics.http,
     logs: logsOf(app),
   };
-  check(gateway, { counter, add: { ...add, isEnforced: true }, key, hold }, (decision) => {
+  check(gateway, { counter, add: { ...add, isEnforced: true }, key, hold, isUpfront }, (decision) => {
     if (decision.type === 'judged') done(judgedResponse(app, counter, request, decision));
     else if (decision.type === 'unchecked') done(unchecked(app, request, decision.failure));
     else
