@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 
@@ -33,4 +34,11 @@ test('elsewhere, it is skipped, and says what it needs', async (t) => {
     'ok missing (needs no-such-program) # SKIP',
     'ok present',
   ]);
+});
+
+test('no test skips or excuses itself in any other way', (t) => {
+  const files = globSync('**/*.ts', { cwd: import.meta.dirname }).filter((file) =>
+    /\btest(\.serial)?\.skip\b|\bt\.pass\(['`]/.test(readFileSync(join(import.meta.dirname, file), 'utf8')),
+  );
+  t.deepEqual(files.sort(), ['extent.ts', 'needs.ts']);
 });

@@ -11,6 +11,7 @@ import { ProcessCluster, toleratePauses } from '../../testbed/cluster/processes.
 import { quorate } from '../../testbed/cluster/quorate.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { blocksOf } from '../markdown.ts';
+import { needing } from '../needs.ts';
 import { CLIENTS, hasGo, PYTHON, PYTHON_ENV, pythonWith } from './toolchains.ts';
 
 toleratePauses();
@@ -18,7 +19,7 @@ const cluster = await ProcessCluster.start(3, ['--policies', join(CLIENTS, '../e
 test.after.always(() => cluster.dispose());
 const urls = cluster.nodes.map(({ url }) => url);
 
-const needs = (isPresent: boolean) => (isPresent ? test.serial : test.serial.skip);
+const needs = (what: string, isPresent: boolean) => needing({ [what]: isPresent }, test.serial);
 const read = (path: string) => readFileSync(join(CLIENTS, path), 'utf8');
 
 /** Returns the output of a script, including its standard error. */
@@ -65,7 +66,7 @@ const promisedBy = (program: string) =>
 
 const builder = pythonWith('ensurepip', 'fastapi', 'flask', 'setuptools', 'wheel');
 
-needs(builder !== null)(
+needs('Python that can build a wheel', builder !== null)(
   'the Python package installs without PyPI, and runs the programs in its README',
   async (t) => {
     const [project, readme] = [await projectWith(t, 'python'), readmeOf('python')];
@@ -85,7 +86,7 @@ print(version("quorate-client"), any(file.name == "py.typed" for file in files("
 
 const hasMypy = PYTHON !== null && spawnSync('mypy', ['--version']).status === 0;
 
-needs(hasMypy)("the Python package and its README's programs pass mypy --strict", async (t) => {
+needs('mypy', hasMypy)("the Python package and its README's programs pass mypy --strict", async (t) => {
   const project = await temporaryDirectory(t);
   const programs = blocksOf(read('python/README.md'), 'python').filter((one) => !/fastapi|flask/.test(one));
   // Strict mode rejects a comment that ignores nothing, so these fail if a method has lost its types.
@@ -104,7 +105,7 @@ for (const [which, python] of [
   ["the system's Python", PYTHON],
   ['QUORATE_CURRENT_PYTHON', existsSync(current) ? current : null],
 ])
-  needs(python !== null)(`the Python client passes its own tests with ${which}`, async (t) => {
+  needs(which, python !== null)(`the Python client passes its own tests with ${which}`, async (t) => {
     await run(t, join(CLIENTS, 'python'), `'${python}' -W ignore -m unittest discover -s tests`, PYTHON_ENV);
   });
 
@@ -140,32 +141,43 @@ func main() {
   },
 };
 
-needs(PYTHON !== null && hasGo)('both clients verify certificates, and send their token', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const [ca, tokens, file] = ['ca.pem', 'tokens', '127.0.0.1'].map((name) => join(directory, name)) as [
-    string,
-    string,
-    string,
-  ];
-  await quorate('certs', '--dir', directory, '127.0.0.1');
-  const token = (await quorate('tokens', 'add', 'app', '--admin', '--file', tokens)).output.trim();
-  setDefaultCACertificates([readFileSync(ca, 'utf8')]);
-  const tls = ['--tls-cert', `${file}.pem`, '--tls-key', `${file}-key.pem`, '--tls-ca', ca];
-  const secured = await (await ProcessCluster.spawn(1, [...tls, '--tokens', tokens])).configure(token);
-  t.teardown(() => secured.dispose());
-  for (const [language, { file, command, program, untrusted }] of Object.entries(SECURED)) {
-    const project = await projectWith(t, language);
-    await writeFile(join(project, file), program);
-    if (language === 'go')
-      await run(t, project, `go mod init app\n${blocksOf(read('go/README.md'), 'sh')[0]}`);
-    const outputWith = async (variables: NodeJS.ProcessEnv) =>
-      (await attempt(project, command, { ...PYTHON_ENV, QUORATE_NODES: secured.nodes[0]?.url, ...variables }))
-        .output;
-    t.regex(await outputWith({ QUORATE_TOKEN: token }), untrusted);
-    t.regex(await outputWith({ QUORATE_TLS_CA: ca }), /token-needed/);
-    t.is(await outputWith({ QUORATE_TLS_CA: ca, QUORATE_TOKEN: `\ufeff${token}\r\n` }), '8\n');
-    // As for the command, the CA makes an address without a scheme use TLS.
-    t.regex(await outputWith({ QUORATE_TLS_CA: ca, QUORATE_NODES: secured.nodes[0]?.node }), /token-needed/);
-    t.regex(await outputWith({ QUORATE_NODES: '', QUORATE_NODE: 'db1' }), /Rename it to QUORATE_NODES/);
-  }
-});
+needs('Python and Go', PYTHON !== null && hasGo)(
+  'both clients verify certificates, and send their token',
+  async (t) => {
+    const directory = await temporaryDirectory(t);
+    const [ca, tokens, file] = ['ca.pem', 'tokens', '127.0.0.1'].map((name) => join(directory, name)) as [
+      string,
+      string,
+      string,
+    ];
+    await quorate('certs', '--dir', directory, '127.0.0.1');
+    const token = (await quorate('tokens', 'add', 'app', '--admin', '--file', tokens)).output.trim();
+    setDefaultCACertificates([readFileSync(ca, 'utf8')]);
+    const tls = ['--tls-cert', `${file}.pem`, '--tls-key', `${file}-key.pem`, '--tls-ca', ca];
+    const secured = await (await ProcessCluster.spawn(1, [...tls, '--tokens', tokens])).configure(token);
+    t.teardown(() => secured.dispose());
+    for (const [language, { file, command, program, untrusted }] of Object.entries(SECURED)) {
+      const project = await projectWith(t, language);
+      await writeFile(join(project, file), program);
+      if (language === 'go')
+        await run(t, project, `go mod init app\n${blocksOf(read('go/README.md'), 'sh')[0]}`);
+      const outputWith = async (variables: NodeJS.ProcessEnv) =>
+        (
+          await attempt(project, command, {
+            ...PYTHON_ENV,
+            QUORATE_NODES: secured.nodes[0]?.url,
+            ...variables,
+          })
+        ).output;
+      t.regex(await outputWith({ QUORATE_TOKEN: token }), untrusted);
+      t.regex(await outputWith({ QUORATE_TLS_CA: ca }), /token-needed/);
+      t.is(await outputWith({ QUORATE_TLS_CA: ca, QUORATE_TOKEN: `\ufeff${token}\r\n` }), '8\n');
+      // As for the command, the CA makes an address without a scheme use TLS.
+      t.regex(
+        await outputWith({ QUORATE_TLS_CA: ca, QUORATE_NODES: secured.nodes[0]?.node }),
+        /token-needed/,
+      );
+      t.regex(await outputWith({ QUORATE_NODES: '', QUORATE_NODE: 'db1' }), /Rename it to QUORATE_NODES/);
+    }
+  },
+);

@@ -1,4 +1,4 @@
-/** The tools that the Python and Go clients need. Their tests are skipped without them. */
+/** The tools that the Python and Go clients need. */
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 
