@@ -104,7 +104,7 @@ const current = process.env.QUORATE_CURRENT_PYTHON ?? '';
 for (const [which, python] of [
   ["the system's Python", PYTHON],
   ['QUORATE_CURRENT_PYTHON', existsSync(current) ? current : null],
-])
+] as const)
   needs(which, python !== null)(`the Python client passes its own tests with ${which}`, async (t) => {
     await run(t, join(CLIENTS, 'python'), `'${python}' -W ignore -m unittest discover -s tests`, PYTHON_ENV);
   });
