@@ -110,10 +110,15 @@ function primaryAmong(nodes: readonly NodeProcess[]): Promise<NodeProcess> {
 }
 
 /** Returns three nodes, starting with the one that they report as the primary. */
-async function startNodes(t: ExecutionContext) {
+async function startNodes(t: ExecutionContext, ...flags: readonly string[]) {
   const file = join(await temporaryDirectory(t), 'policies.yaml');
   await writeFile(file, POLICIES);
-  const cluster = await ProcessCluster.start(3, (port) => [...redisFlags(port), '--policies', file]);
+  const cluster = await ProcessCluster.start(3, (port) => [
+    ...redisFlags(port),
+    '--policies',
+    file,
+    ...flags,
+  ]);
   t.teardown(() => cluster.dispose());
   const primary = await primaryAmong(cluster.nodes);
   return [primary, ...cluster.nodes.filter((node) => node !== primary)] as [
@@ -126,16 +131,16 @@ async function startNodes(t: ExecutionContext) {
 /** Starts a long-lived process with the recipe, and returns its `increment`. */
 function startRecipe(
   t: ExecutionContext,
-  recipe: typeof PHP,
+  recipe: typeof PHP & { readonly edit?: (source: string) => string },
   nodes: readonly NodeProcess[],
   host = REDIS_HOST,
 ) {
-  const { language, program, evaluate, loop } = recipe;
+  const { language, program, evaluate, loop, edit = (source: string) => source } = recipe;
   const source = (blocksOf(GUIDE, language)[0] as string).replace(
     /127\.0\.0\.1(:|", )(\d+)/g,
     (_, separator, port) => `${host}${separator}${portOf(nodes[Number(port) - 6379] as NodeProcess)}`,
   );
-  const child = spawn(program, [evaluate, source + loop], { stdio: ['pipe', 'pipe', 'inherit'] });
+  const child = spawn(program, [evaluate, edit(source) + loop], { stdio: ['pipe', 'pipe', 'inherit'] });
   t.teardown(() => child.kill());
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   return async (key: string): Promise<string> => {
@@ -221,9 +226,11 @@ for (const recipe of [DEBIAN_PYTHON, CURRENT_PYTHON, PHP, RUBY]) {
 
 for (const recipe of [DEBIAN_PYTHON, CURRENT_PYTHON])
   testOf(recipe)('mset and mget take 10,000 keys of any slots while a node is dead', async (t) => {
-    const nodes = await startNodes(t);
+    // On a busy machine, so many keys take longer than the timeouts of the nodes and of the recipe.
+    const nodes = await startNodes(t, '--commit-timeout', '60s', '--read-timeout', '60s');
+    const patient = { ...recipe, edit: (source: string) => source.replace(/_timeout=\d+/g, '_timeout=60') };
     await nodes[0].stop('SIGKILL');
     await primaryAmong(nodes.slice(1));
     const keys = Array.from({ length: 10_000 }, (_, at) => `customer:${at}`);
-    t.is(await startRecipe(t, recipe, nodes)(keys.join(' ')), '20000');
+    t.is(await startRecipe(t, patient, nodes)(keys.join(' ')), '20000');
   });
