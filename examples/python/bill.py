@@ -26,12 +26,18 @@ INVOICES = """(
 )"""
 
 
-def timestamp(text):
-    """Converts an ISO 8601 time to UTC, in a format that sorts as text."""
-    moment = datetime.fromisoformat(text.replace("Z", "+00:00"))
+def moment_of(text):
+    """Parses an ISO 8601 time, or a date, which means midnight UTC."""
+    is_date = len(text) == len("2030-01-01")
+    moment = datetime.fromisoformat(f"{text}T00:00+00:00" if is_date else text.replace("Z", "+00:00"))
     if moment.tzinfo is None:
         raise ValueError("a time must have a UTC offset")
-    return moment.astimezone(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    return moment
+
+
+def timestamp(text):
+    """Converts a time or a date to UTC, in a format that sorts as text."""
+    return moment_of(text).astimezone(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def price(text):
@@ -85,12 +91,28 @@ def invoice(name, plan, start, end, unit, parts, prices):
     return name, plan, start, end, str(sum(parts.values())), str(amount), unit, *(str(parts[part]) for part in PARTS)
 
 
+def had_unspent_credits(quorate, name, start, end):
+    """Whether a grant that was live in the period had something left when the period or the grant ended."""
+    grants = quorate.credits(name).grants
+    later = [grant for grant in grants if grant.time and grant.time >= end]
+    live = [grant for grant in grants if (grant.time or start) < end and (grant.expires or end) > start]
+    if any(grant.left + grant.expired > 0 for grant in live):
+        return True
+    if not any(grant.used > 0 for grant in live):
+        return False
+    # What has been spent since, and not from a later grant, was still there.
+    spent = sum(row.credited for row in quorate.usage(name) if row.plan and row.start >= end)
+    return spent > sum(grant.used for grant in later)
+
+
 def check_credits(quorate, usage, prices):
     """Credits never pay for included usage, so a price for it would charge a customer who has paid in advance."""
-    for (name, plan, *_), parts in usage.items():
-        if parts["included"] * prices[plan]["included"] > 0 and quorate.credits(name).left > 0:
+    for (name, plan, start, end, _), parts in usage.items():
+        is_charged = parts["included"] * prices[plan]["included"] > 0
+        if is_charged and had_unspent_credits(quorate, name, moment_of(start), moment_of(end)):
             sys.exit(
-                f"nothing was billed: {name} has unspent credits, but --price charges for what {plan} includes. "
+                f"nothing was billed: {name} had unspent credits in the period that ended at {end}, "
+                f"but --price charges for what {plan} includes. "
                 f"Pass {plan}=0,0,PRICE, and sell calls with a plan that has `limit: 0/month, overage: unlimited`"
             )
 
@@ -101,11 +123,13 @@ def bill(database, quorate, prefix, since, until, prices):
         # Lock before reading the position, so that a second copy of the job can't bill the same range.
         database.execute("BEGIN IMMEDIATE")
         position = database.execute("SELECT billed_through FROM positions WHERE prefix = ?", [prefix]).fetchone()
-        # Without either, the report goes back as far as the policy's history.
+        # Without either, the report goes back as far as the policy's history, and its warning says how far that is.
         since = max(position[0] if position else "", since)
         if since >= until:
             return [], True
         report = quorate.usage_report(prefix=prefix, ended=(since, until))
+        if report.warning:
+            print(f"warning: {report.warning}", file=sys.stderr)
         usage, is_complete = final_usage(billable_rows(database, prefix, report))
         invoices = [invoice(*period, parts, prices) for period, parts in sorted(usage.items())]
         check_credits(quorate, usage, prices)
@@ -125,7 +149,7 @@ def main():
     parser.add_argument(
         "--since", type=timestamp, help="skip the periods that ended by then, even if they aren't billed"
     )
-    parser.add_argument("--until", type=timestamp, default=recently, help="default: five minutes ago")
+    parser.add_argument("--until", type=timestamp, default=recently, help="a time or a date; default: five minutes ago")
     parser.add_argument("--timeout", type=float, default=30, help="seconds to keep retrying the report")
     args = parser.parse_args()
     # The default of 28 digits would round large amounts.

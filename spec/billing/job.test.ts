@@ -43,10 +43,10 @@ const line = (
 });
 
 async function serveReport(t: ExecutionContext, rows: readonly ReturnType<typeof row>[]) {
-  const report = { isTruncated: false, credits: '0' };
+  const report = { isTruncated: false };
   const server = createServer((request, response) => {
     if (request.url?.includes('/credits'))
-      return void response.end(JSON.stringify({ left: report.credits, grants: [], next: null }));
+      return void response.end(JSON.stringify({ left: '0', grants: [], next: null }));
     const query = new URL(`http://node${request.url}`).searchParams;
     const [from = '', to = ''] = query.get('ended')?.split('..') ?? [];
     const lines = rows.filter(({ end }) => from < end && end <= to).map((one) => `${JSON.stringify(one)}\n`);
@@ -134,7 +134,7 @@ jobTest('each write is billed once while the billing unit changes back and forth
     service.policies = parsePolicies(`policies: { api: ${policy} }`);
     t.like(await ask(port, 'POST', '/counter/api:a', { body: `${10 ** at}` }), { status: 200 });
     const job = { database, url: `http://127.0.0.1:${port}`, plans: ['default'], until: clock.now - 600_000 };
-    t.like(await runJob(job), { code: 0, errors: '' });
+    t.like(await runJob(job), { code: 0 });
   }
   t.deepEqual(
     invoicesIn(database).map(({ used }) => Number(used)),
@@ -149,11 +149,44 @@ jobTest('a month without a plan needs a price if nothing else bills it', async (
   t.deepEqual(amounts(), ['none 7.00']);
 });
 
-jobTest('included usage is not charged to a customer who has unspent credits', async (t) => {
-  const { report, run, amounts } = await serveReport(t, [line('flat', 32, [1_000, 0, 2])]);
-  report.credits = '250000';
-  for (const price of ['flat=1', 'flat=1,0,1'])
-    t.regex((await run([price])).errors, /^nothing was billed: api:a has unspent credits/);
-  t.like(await run(['flat=0,0,1']), { code: 0 });
-  t.deepEqual(amounts(), ['flat 2.00']);
+jobTest(
+  'included usage is not charged if credits lay unspent in its period, whatever is left today',
+  async (t) => {
+    const clock = { now: Date.parse(day(10)) };
+    const { port, service } = await serve(t, { clock });
+    const plans = '{ flat: { limit: unlimited/month }, metered: { limit: 0/month } }';
+    service.policies = parsePolicies(
+      `policies: { api: { prefix: "api:", expire: never, history: 3, default: flat, plans: ${plans} } }`,
+    );
+    const send = async (method: string, path: string, body = '') =>
+      t.like(await ask(port, method, `/counter/api:${path}`, { body }), { status: 200 });
+    await send('PUT', 'a/credits/expires?expires=2030-02-01', '250000');
+    await send('PUT', 'b/credits/spent-later', '5');
+    for (const name of ['a', 'b', 'c']) await send('POST', name, '100');
+    clock.now = Date.parse(day(32));
+    await send('PUT', 'c/credits/bought-later', '5');
+    await send('PUT', 'b/plan', '{"plan": "metered"}');
+    await send('POST', 'b', '5');
+    clock.now = Date.parse(day(33));
+    const database = join(await temporaryDirectory(t), 'invoices.db');
+    const job = { database, url: `http://127.0.0.1:${port}`, plans: ['flat=1'], until: '2030-02-01' };
+    for (const name of ['a', 'b']) {
+      t.regex((await runJob(job)).errors, new RegExp(`nothing was billed: api:${name} had unspent credits`));
+      await send('DELETE', `${name}?erase`);
+    }
+    t.like(await runJob(job), { code: 0 });
+    t.like(invoicesIn(database), [{ name: 'api:c', amount: '100.00' }]);
+  },
+);
+
+jobTest('a first run says from which time it bills, and why it has nothing to bill', async (t) => {
+  const clock = { now: Date.parse(day(10)) };
+  const { port, service } = await serve(t, { clock });
+  const policy = '{ prefix: "api:", expire: never, history: 3, limit: 0/day, overage: unlimited }';
+  service.policies = parsePolicies(`policies: { api: ${policy} }`);
+  await ask(port, 'POST', '/counter/api:a', { body: '600' });
+  clock.now = Date.parse('2030-06-20');
+  const database = join(await temporaryDirectory(t), 'invoices.db');
+  const job = { database, url: `http://127.0.0.1:${port}`, plans: ['default'], until: '2030-06-19' };
+  t.regex((await runJob(job)).errors, /^warning: the report starts at 2030-02-15T.*dropped; no counter/);
 });

@@ -17,15 +17,16 @@ export interface Job {
   readonly url: string;
   /** Each is a name, or a name with its prices, like `pro=0,0,0.01`. */
   readonly plans: readonly string[];
-  /** A Unix time in milliseconds. */
-  readonly until: number;
+  /** A Unix time in milliseconds, or as it is typed. */
+  readonly until: number | string;
   readonly killAfterMs?: number | undefined;
 }
 
 /** Makes one attempt. `code` is null if the job was killed. */
 export async function runJob({ database, url, plans, until, killAfterMs }: Job) {
   const prices = plans.map((plan) => (plan.includes('=') ? plan : `${plan}=0.005`));
-  const options = ['--timeout', '0', '--until', new Date(until).toISOString(), '--price', ...prices];
+  const time = typeof until === 'string' ? until : new Date(until).toISOString();
+  const options = ['--timeout', '0', '--until', time, '--price', ...prices];
   const child = spawn(`${PYTHON}`, [join(EXAMPLES, 'python/bill.py'), database, 'api:', ...options], {
     env: { PATH: process.env.PATH, ...PYTHON_ENV, QUORATE_NODES: url },
     timeout: killAfterMs,

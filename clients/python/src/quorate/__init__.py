@@ -13,7 +13,7 @@ from ._arguments import Addition, Bounds, Charge
 from ._client import AsyncQuorate, Quorate
 from ._errors import Contention, HoldEnded, Mismatch, NotCounted, OverLimit, QuorateError, Unknown
 from ._jobs import FailedCommit, Job
-from ._results import Added, Counter, Credits, Entry, Grant, GrantChange, Hold, Limit, Plan, Quota, Usage
+from ._results import Added, Counter, Credits, Entry, Grant, GrantChange, Hold, Limit, Plan, Quota, Usage, UsageReport
 
 __all__ = [
     "Added",
@@ -41,4 +41,5 @@ __all__ = [
     "Quota",
     "Unknown",
     "Usage",
+    "UsageReport",
 ]

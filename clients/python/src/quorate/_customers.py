@@ -14,16 +14,18 @@ from ._cursors import Pages
 from ._http import Response
 from ._keys import Keys
 from ._request import Request, from_json
-from ._results import Credits, GrantChange, Json, Plan, Usage, grant_change_of, grant_of, plan_of, usage_of
+from ._results import Credits, GrantChange, Json, Plan, Usage, UsageReport, grant_change_of, grant_of, plan_of, usage_of
 
 
-def _verified_rows(response: Response) -> list[Usage]:
+def _verified_rows(response: Response) -> UsageReport:
     *lines, last = response.body.removesuffix(b"\n").split(b"\n")
     digest = hashlib.sha256(b"".join(line + b"\n" for line in lines)).hexdigest()
     trailer = json.loads(last)
     if (trailer["rows"], trailer["sha256"]) != (len(lines), digest):
         raise ValueError("the report is incomplete")
-    return [usage_of(json.loads(line)) for line in lines]
+    report = UsageReport(usage_of(json.loads(line)) for line in lines)
+    report.warning = response.headers.get("counter-warning")
+    return report
 
 
 class Customers:
@@ -130,7 +132,7 @@ class Customers:
         unit: str | None = None,
         at: date | str | None = None,
         ended: tuple[date | str, date | str] | None = None,
-    ) -> list[Usage]:
+    ) -> UsageReport:
         """Returns the usage of all customers whose names start with `prefix`, from one snapshot.
 
         The whole report must arrive within the client's `attempt_timeout`, so raise that for many customers.

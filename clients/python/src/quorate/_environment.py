@@ -11,8 +11,9 @@ LOCAL_NODES = "http://127.0.0.1:7777,http://127.0.0.1:7778,http://127.0.0.1:7779
 def nodes_from_environment() -> list[str]:
     nodes = os.environ.get("QUORATE_NODES")
     # Otherwise the client would quietly use a cluster on this machine.
-    if not nodes and os.environ.get("QUORATE_NODE"):
-        raise ValueError("QUORATE_NODE is not a setting. Rename it to QUORATE_NODES")
+    for name in "QUORATE_NODE", "QUORATE_URL":
+        if not nodes and os.environ.get(name):
+            raise ValueError(f"{name} is not a setting. Rename it to QUORATE_NODES")
     scheme = "https" if os.environ.get("QUORATE_TLS_CA") else "http"
     return [_url_of(node.strip(), scheme) for node in (LOCAL_NODES if nodes is None else nodes).split(",")]
 

@@ -238,7 +238,11 @@ def grant_change_of(json: Json) -> GrantChange:
 
 @dataclass(frozen=True)
 class Grant:
-    """Where the credits of one grant went: `amount` is the sum of `used`, `expired`, `revoked` and `left`."""
+    """Where the credits of one grant went: `amount` is the sum of `used`, `expired`, `revoked` and `left`.
+
+    Attributes:
+        time: When it was granted, or None if it was imported from version 1.
+    """
 
     id: str
     amount: int
@@ -247,11 +251,12 @@ class Grant:
     revoked: int
     left: int
     expires: datetime | None
+    time: datetime | None = None
 
 
 def grant_of(json: Json) -> Grant:
     amounts = {name: int(json[name]) for name in ("amount", "used", "expired", "revoked", "left")}
-    return Grant(id=json["id"], expires=_optional_time(json["expires"]), **amounts)
+    return Grant(id=json["id"], expires=_optional_time(json["expires"]), time=_optional_time(json["time"]), **amounts)
 
 
 @dataclass(frozen=True)
@@ -287,6 +292,16 @@ class Usage:
     over: int
     open: bool
     final: bool
+
+
+class UsageReport(list[Usage]):
+    """The rows of a report.
+
+    Attributes:
+        warning: Where a report without a first time starts, and why one has nothing to bill.
+    """
+
+    warning: str | None = None
 
 
 def usage_of(json: Json) -> Usage:

@@ -108,7 +108,8 @@ test('missing, half-written or old-format data is not reported as damage', async
     await failure('2'),
     /^quorate: .*2: no node data found\. Check the path\. If .* had data, treat its disk as lost/,
   );
-  t.regex(await failure('.'), /these subdirectories have some: \S+1\. Pass one of them\n$/);
+  const parent = await quorate('export', '--data', data);
+  t.regex(parent.errors, /these subdirectories have some: \S+1\. Pass one of them\n$/);
   for (const name of ['quorate.sqlite', 'quorate.mdb']) await rm(join(home, name));
   t.regex(await failure('1'), /no node data found/);
 });
