@@ -109,7 +109,7 @@ test('missing, half-written or old-format data is not reported as damage', async
     /^quorate: .*2: no node data found\. Check the path\. If .* had data, treat its disk as lost/,
   );
   const parent = await quorate('export', '--data', data);
-  t.regex(parent.errors, /these subdirectories have some: \S+1\. Pass one of them\n$/);
+  t.regex(parent.errors, /these subdirectories have some: \S+1, \S+running\. Pass one of them\n$/);
   for (const name of ['quorate.sqlite', 'quorate.mdb']) await rm(join(home, name));
   t.regex(await failure('1'), /no node data found/);
 });
