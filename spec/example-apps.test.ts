@@ -151,7 +151,7 @@ pythonTest('the metering job skips invalid events and counts the others (needs P
 pythonTest('the metering job stops if no node responds (needs Python)', async (t) => {
   const command = 'python3 examples/python/meter.py --timeout 0 examples/python/events.jsonl';
   const { output, code } = await shell(t, command, DEAD_NODE);
-  t.regex(output, /^stopped: .*ConnectError.*\nIt is safe to run the job again/);
+  t.regex(output, /^stopped: .*ConnectionRefusedError.*\nIt is safe to run the job again/);
   t.is(code, 2);
 });
 

@@ -15,7 +15,7 @@ from fastapi.responses import JSONResponse, StreamingResponse
 from pydantic import BaseModel, Field
 from starlette.types import Receive, Scope, Send
 
-from quorate import AsyncQuorate, Job, NotCounted, OverLimit, QuorateError
+from quorate import AsyncQuorate, Contention, Job, NotCounted, OverLimit, QuorateError
 
 API_KEYS = {"key-1": "acme", "key-2": "globex"}  # Stands in for your database.
 WEBHOOK_SECRET = os.environ["WEBHOOK_SECRET"]
@@ -34,7 +34,7 @@ async def lifespan(_: FastAPI) -> AsyncIterator[None]:
         if not error.outage:
             raise
     yield
-    await quorate.close()
+    await quorate.close()  # This bills the streams that are still open.
 
 
 app = FastAPI()
@@ -49,7 +49,8 @@ async def too_many_requests(_: Request, error: OverLimit) -> Response:
 @app.exception_handler(QuorateError)
 async def unavailable(_: Request, error: QuorateError) -> Response:
     logging.warning("a call to the cluster failed: %s", error)
-    if error.status is not None:  # A node has turned the call away, so a retry won't help.
+    # If a node has turned the call away, a retry won't help.
+    if error.status is not None and not isinstance(error, Contention):
         return JSONResponse({"error": "internal-error"}, 500)
     return JSONResponse({"error": "unavailable"}, 503, {"Retry-After": "1"})
 

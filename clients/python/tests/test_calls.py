@@ -170,10 +170,13 @@ class Calls(Case):
 
 class Keys(Case):
     def test_only_a_generated_key_is_short_lived(self):
-        client = self.scripted()
+        client = self.scripted(lambda forward: forward(), lambda forward: forward(), lambda _: None)
         client.add(self.name)
         client.add(self.name, key="a")
-        self.assertEqual([headers["Idempotency-TTL"] for _, headers, _ in self.proxy.requests], ["180s", None])
+        client.add(self.name)  # Its first attempt is in doubt, and may arrive much later.
+        self.assertEqual(
+            [headers["Idempotency-TTL"] for _, headers, _ in self.proxy.requests], ["120s", None, "120s", None]
+        )
 
     def test_a_generated_key_can_be_repeated_only_while_the_cluster_remembers_it(self):
         client = self.scripted(lost, timeout=0)
@@ -186,7 +189,7 @@ class Keys(Case):
         self.assertEqual((len(self.proxy.requests), self.state()), (1, (1, 0)))
 
     def test_a_cluster_with_the_shortest_retention_takes_generated_keys(self):
-        client = self.scripted(lambda _: problem(400, "bad-request", "unknown", maxRetention="2m"))
+        client = self.scripted(lambda _: problem(400, "bad-request", "unknown", maxRetention="2m"), timeout=120)
         self.assertEqual([client.add(self.name).value for _ in range(2)], [1, 2])
         self.assertEqual(
             [headers["Idempotency-TTL"] for _, headers, _ in self.proxy.requests], ["180s", "120s", "120s"]

@@ -126,6 +126,24 @@ with client.holding(sys.argv[1], 3): client.add_many([quorate.Addition(sys.argv[
         for response in (404, {}, b""), problem(403, "not-allowed", "not-counted"):
             self.assertEqual(self.batch(lambda _, response=response: response).count("/counters/batch"), 1)
 
+    async def test_a_busy_client_finds_the_leader(self):
+        urls = []
+        for marks in {}, {}, {"Quorate-Leader": "true"}, {}:
+
+            def rule(_, forward, marks=marks):
+                status, headers, body = forward()
+                return status, {"Content-Type": headers["Content-Type"], **marks}, body
+
+            self.through(rule)
+            urls.append(f"http://127.0.0.1:{self.proxy.server_port}")
+        client = AsyncQuorate(urls, timeout=PATIENCE, attempt_timeout=PATIENCE)
+        nodes = client._session()._cluster.nodes
+        nodes.current = 3
+        with mock.patch("quorate._lane.CONCURRENCY", 1):
+            for _ in range(8):
+                await client.get_many([self.name] * 50)
+        self.assertEqual(nodes.current, 2)
+
     def test_responses_are_read_in_every_framing(self):
         for response in (
             b'HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200\r\ncontent-LENGTH:13\r\n\r\n{"value":"7"}',

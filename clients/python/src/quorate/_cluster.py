@@ -10,7 +10,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from ._errors import Contention
+from ._errors import NotCounted
 from ._http import Response
 from ._lane import Attempt, Lane
 from ._node import Nodes
@@ -76,16 +76,16 @@ class Cluster:
         return result
 
     async def outlast_contention(self, start: Callable[[float], Coroutine[Any, Any, T]]) -> T:
-        """Starts over after each `Contention`. `start` must use a new key each time, and gets the time that is left."""
+        """Starts over after contention. `start` must use a new key each time, and gets the time that is left."""
         left, backoff = self.settings.timeout, FIRST_BACKOFF
         deadline = time.monotonic() + left
         while True:
             try:
                 return await start(left)
-            except Contention:
+            except NotCounted as error:
                 pause = random.uniform(0, backoff)
                 left = deadline - time.monotonic() - pause
-                if left <= 0:
+                if left <= 0 or not error._may_be_contention:
                     raise
             await wait(timeout=pause)
             backoff = min(2 * backoff, MAX_BACKOFF)
@@ -119,6 +119,9 @@ class Cluster:
                     self.nodes.leave(attempt.index)  # Nodes reload their tokens one by one.
                 raise final_error(request, response, call.in_doubt)
             call.in_doubt |= failure.may_apply
+            if call.in_doubt and request.sends_key:
+                # That attempt may be waiting in a frozen node, and must still find the key when the node wakes up.
+                request.retention = None
             is_outage &= failure.is_outage
             index = self.nodes.leave(attempt.index)
             if failure.code == "no-response" and failure.may_apply:

@@ -21,6 +21,7 @@ class QuorateError(Exception):
 
     status: int | None = None
     outage: bool = False
+    _may_be_contention: bool = False
     _problem: Mapping[str, Any] = MappingProxyType({})
 
     def __init__(self, code: str, detail: str) -> None:

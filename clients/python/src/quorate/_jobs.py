@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 from ._arguments import MAX_DIGITS, Charge, digits, duration_text
 from ._cluster import Cluster
-from ._errors import Contention, HoldEnded, NotCounted, QuorateError, Unknown
+from ._errors import HoldEnded, NotCounted, QuorateError, Unknown
 from ._holds import admission, check, hold_request, place, placement, placement_of_all
 from ._keys import new_id
 from ._request import Request
@@ -266,8 +266,9 @@ class Jobs:
                 job.headers = await place(cluster, request, timeout)
             else:
                 await cluster.send(_for_job(placement_of_all(charges, job.id, job._ttl)), timeout)
-        except Contention:
-            job.id = new_id()
+        except NotCounted as error:
+            if error._may_be_contention:
+                job.id = new_id()
             raise
         return sent_at
 

@@ -33,7 +33,8 @@ def new_id() -> str:
 class Keys:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._retention = math.ceil(min(cluster.settings.timeout + MIN_RETENTION, MAX_RETENTION))
+        needed = cluster.settings.timeout + 2 * MARGIN_SECONDS
+        self._retention = math.ceil(min(max(MIN_RETENTION, needed), MAX_RETENTION))
 
     async def send(self, request: Request[T], key: str | None) -> T:
         """Fills in the request's key, which is the caller's or else a new one."""

@@ -191,6 +191,8 @@ class Lane:
             )
             has_lines = response.headers.get("content-type", "").startswith("application/x-ndjson")
             if len(attempts) > 1 and response.status == 200 and has_lines:
+                if "quorate-leader" not in response.headers:
+                    self._nodes.seek_leader(self._nodes.all.index(node))
                 _deliver(connection, response, attempts)
                 return None
             response.body = b"".join(connection.body(response))

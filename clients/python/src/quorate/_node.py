@@ -17,6 +17,8 @@ from ._tasks import Signal, start_thread
 
 IDLE_SECONDS = 30
 """A node closes an idle connection after 65 seconds."""
+SEEK_SECONDS = 60
+"""For how long a node that has failed, or that isn't the leader, is left out of the search for the leader."""
 FRESH_SECONDS = 0.001
 """A connection that has just had a response is reused without checking that it is still open."""
 
@@ -156,9 +158,19 @@ class Nodes:
     def __init__(self, urls: Sequence[str], tls: ssl.SSLContext | None) -> None:
         self.all = [Node(url, tls) for url in urls]
         self.current = random.randrange(len(self.all))
+        self._passed_until = [0.0] * len(self.all)
+
+    def seek_leader(self, index: int) -> None:
+        """Later calls try another node, because this one has to forward writes. Each gets a turn now and then."""
+        now = time.monotonic()
+        self._passed_until[index] = now + SEEK_SECONDS
+        untried = [other for other, until in enumerate(self._passed_until) if until <= now]
+        if untried and self.current == index:
+            self.current = untried[0]
 
     def leave(self, index: int) -> int:
         """Returns the next node. Later calls start there too, unless another call has already moved on."""
+        self._passed_until[index] = time.monotonic() + SEEK_SECONDS
         following = (index + 1) % len(self.all)
         if self.current == index:
             self.current = following

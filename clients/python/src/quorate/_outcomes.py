@@ -94,6 +94,8 @@ def _rejection(request: Request[Any], response: Response, code: str) -> NotCount
     error = Contention(code, detail) if code in _CONTENTION else OverLimit(problem.get("reason", code), detail)
     error.counter = problem.get("name", request.name)
     error.replayed = "idempotent-replayed" in response.headers
+    # The stored rejection of an all-or-nothing request doesn't say whether contention was its cause.
+    error._may_be_contention = code in _CONTENTION or (error.replayed and request.path.startswith("/counters?"))
     if isinstance(error, OverLimit):
         error.retry_after = _retry_after(response)
         headers = rate_limit_headers(response)
