@@ -1,4 +1,4 @@
-"""HTTP/1.1 on a blocking socket. Both httpx and http.client take more CPU time for a request than all the rest."""
+"""HTTP/1.1 on a blocking socket. A general HTTP library would take most of a call's CPU time."""
 
 from __future__ import annotations
 
