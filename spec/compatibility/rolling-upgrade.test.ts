@@ -13,7 +13,8 @@ import { needing } from '../needs.ts';
 import { CustomerLoad, historyOf, POLICIES, recordsOf, TODAY } from './customers.ts';
 
 const DAY_MS = 86_400_000;
-const INVOICES = `/usage?prefix=api:&ended=2020-01-01..${new Date(TODAY).toISOString()}`;
+/** It starts before the oldest period, and within what `history` keeps. */
+const INVOICES = `/usage?prefix=api:&ended=2029-01-01..${new Date(TODAY).toISOString()}`;
 
 // The run with 100,000 customers measures what an operator would see, so its nodes keep their real timeouts.
 if (!isFull) toleratePauses();

@@ -24,6 +24,11 @@ export interface Assign extends Authored {
   readonly moves?: readonly PeriodMove[] | undefined;
 }
 
+/** Whether `operation` continues a period that has ended, so that its result depends on that period's usage. */
+export function resumesPeriod(operation: Pick<Assign, 'moves'> | { readonly type: string }): boolean {
+  return 'moves' in operation && (operation.moves?.some(({ resumes }) => resumes) ?? false);
+}
+
 export type Decide = (context: ChangeContext) => ChangeVerdict;
 
 /** The counter as its origin knows it at `now`, a Unix time in milliseconds. */

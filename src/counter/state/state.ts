@@ -47,6 +47,7 @@ import {
   type Operation,
   setsExpiry,
 } from '../operation.ts';
+import { resumesPeriod } from '../ops/assign.ts';
 import {
   hasTimes,
   idleAt,
@@ -323,8 +324,7 @@ function applyOperations(state: CounterState, batch: OperationBatch, context: Ap
     ({ value, entries, assignment, verdicts } = applyKeys({ value, entries, assignment }, batch, context));
   reportSharedLine(value, batch, context);
   const brief = operations.length === 0 ? NOTHING : summaryOf(initial, time);
-  const resumes = operations.some((one) => one.type === 'assign' && one.moves?.some((move) => move.resumes));
-  const summary = resumes ? withResumable(brief, initial, time) : brief;
+  const summary = operations.some(resumesPeriod) ? withResumable(brief, initial, time) : brief;
   const replayed =
     initial.account && operations.some(isRefund) ? { ...summary, account: initial.account } : summary;
   const before = reportsTotal || !isTooLarge(replayed.total) ? replayed : masked(replayed);

@@ -22,8 +22,8 @@ import { holdKey, type KeyName, requestKey, withKey } from './keys.ts';
 import { accountRead, logUnknownPlan, planUnknown } from './policies.ts';
 import { admissionFailure, type Charge, explainRejection, type ReplyTiming, secondsOf } from './quotas.ts';
 import { isolated, unavailable } from './reasons.ts';
-import type { Api } from './service.ts';
-import { type Note, neededBy } from './shortfalls.ts';
+import type { Api, ShortfallNote } from './service.ts';
+import { neededBy } from './shortfalls.ts';
 
 /** The fraction of --max-keys from which gateways' request IDs are ignored. Any end user can make a gateway send them, and they must not crowd out other keys. */
 const MAX_KEY_USAGE_FOR_GATEWAYS = 0.5;
@@ -129,7 +129,7 @@ export function preview(gateway: Gateway, request: GatewayCheck, done: OnDecisio
   const { service } = gateway;
   const { add } = request;
   let read: Result<'linearizable read'> | undefined;
-  let note: Note | Unavailable | Unknown | null | undefined = isQuery(add) ? undefined : null;
+  let note: ShortfallNote | Unavailable | Unknown | null | undefined = isQuery(add) ? undefined : null;
   const decide = () => {
     if (read === undefined || note === undefined) return;
     if (read.type !== 'read') return done(failed(gateway, counter, read));
@@ -155,7 +155,7 @@ export function preview(gateway: Gateway, request: GatewayCheck, done: OnDecisio
 
 /** Decides a check of 0. */
 function queriedUnder(
-  note: Note,
+  note: ShortfallNote,
   gateway: Gateway,
   { counter, add }: GatewayCheck,
   read: Read,

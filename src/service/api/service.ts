@@ -12,7 +12,6 @@ import type { Add } from '../../counter/ops/add.ts';
 import type { Policies } from '../../counter/policy/policies.ts';
 import type { Value } from '../../counter/value.ts';
 import type { Execute, Principal, Result, Unavailable, Unknown } from './execute.ts';
-import type { Note } from './shortfalls.ts';
 
 /** Everything that a client protocol needs from the node. */
 export interface Api {
@@ -157,9 +156,9 @@ export interface NodeService {
   };
   readonly shortfalls: {
     /** Reads the note that an amount which didn't fit in `counter` has left for a gateway's checks of 0. */
-    read(counter: string, done: (note: Note | Unavailable | Unknown) => void): void;
+    read(counter: string, done: (note: ShortfallNote | Unavailable | Unknown) => void): void;
     /** Call this when a check has passed in spite of the note. */
-    clear(counter: string, note: Note): void;
+    clear(counter: string, note: ShortfallNote): void;
   };
   readonly policyMetrics: PolicyEvents;
   /** Reports a counter's value to `watcher` until the returned function is called. */
@@ -199,4 +198,12 @@ export interface NodeService {
   /** Like the field of `stats()`, but cheap enough to read for every request. */
   readonly isLeader: boolean;
   stats(): NodeStats;
+}
+
+/** See shortfalls.ts. */
+export interface ShortfallNote {
+  /** It is 0 if there is no note. */
+  readonly value: bigint;
+  /** A Unix time in milliseconds. */
+  readonly until: number;
 }

@@ -17,20 +17,13 @@ import { expiresAt, isDefaultTtl, valueAt } from '../../counter/value.ts';
 import type { Decided, Execute, Request, Result, Unavailable, Unknown } from './execute.ts';
 import { shadowName } from './names.ts';
 import { type Charge, MAX_UNITS, quotasOf, remainingIn, retryTimeOf } from './quotas.ts';
-import type { NodeService } from './service.ts';
+import type { NodeService, ShortfallNote } from './service.ts';
 
 /** A `max` never resets, so its note lasts this long, unless there is more room before. */
 const MAX_NOTE_MS = CALENDAR_MS.month;
 
 /** A note's value is the room, followed by this many low bits of the total. Both fit in the digits of an operation. */
 const TOTAL_BITS = 48;
-
-export interface Note {
-  /** It is 0 if there is no note. */
-  readonly value: bigint;
-  /** A Unix time in milliseconds. */
-  readonly until: number;
-}
 
 /** The room that a check of 0 must find in a counter with this total. */
 export function neededBy(note: bigint, total: bigint): bigint {
@@ -40,7 +33,7 @@ export function neededBy(note: bigint, total: bigint): bigint {
 
 interface Shortfall {
   readonly needed: bigint;
-  readonly until: Note['until'];
+  readonly until: ShortfallNote['until'];
 }
 
 /** No client can write to a shadow counter, so none has a shadow counter of its own. */
@@ -68,7 +61,7 @@ export class Shortfalls {
   }
 
   /** See `NodeService.shortfalls`. */
-  read(counter: string, done: (note: Note | Unavailable | Unknown) => void): void {
+  read(counter: string, done: (note: ShortfallNote | Unavailable | Unknown) => void): void {
     this.#execute(
       { type: 'linearizable read', counter: noteName(counter), all: false, isEager: true },
       (read) => {
@@ -80,7 +73,7 @@ export class Shortfalls {
   }
 
   /** See `NodeService.shortfalls`. A later note stays. */
-  clear(counter: string, { value }: Note): void {
+  clear(counter: string, { value }: ShortfallNote): void {
     this.#write(counter, { type: 'delete', only: [{ type: 'equal', total: value }] }, () => {});
   }
 
