@@ -44,7 +44,9 @@ async function main(): Promise<number> {
     await withTemporaryDirectory(async () => {
       for (const { bench, settings } of runs) {
         const report = await Report.create({ command: bench.name, directory: results, settings });
-        await bench.run(settings, report).finally(() => console.log(report.finish().join('\n')));
+        await bench
+          .run(settings, report)
+          .finally(async () => console.log((await report.finish()).join('\n')));
       }
     });
     return 0;

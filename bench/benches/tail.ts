@@ -78,7 +78,7 @@ export const tail: Bench = {
         remaining.shift();
         reportRatios(row, remaining, results, report);
       }
-      report.save();
+      await report.save();
     }
     if (failed.length > 0) throw new Error(`these rows failed: ${failed.join(', ')}`);
   },

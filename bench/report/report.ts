@@ -5,7 +5,6 @@ import type { Totals } from '../load/sums.ts';
 import type { Peer } from '../peers/peer.ts';
 import { type Line, type LineOf, type Params, parseResults, line as schema } from './line.ts';
 import { describeMachine } from './machine.ts';
-import { plotsOf } from './plots.ts';
 import { Progress } from './progress.ts';
 import { targetsText, toMarkdown, toText } from './table.ts';
 
@@ -98,9 +97,11 @@ export class Report {
   }
 
   /** Writes the tables and plots next to the results file. Returns the paths of all of the run's files. */
-  save(): readonly string[] {
+  async save(): Promise<readonly string[]> {
     const { lines } = this;
     const stem = this.file.slice(0, -'.jsonl'.length);
+    // The chart library is large, so it stays out of the load generator's heap until the run is over.
+    const { plotsOf } = await import('./plots.ts');
     const plots = plotsOf(lines).map(({ name, svg }) => ({ file: `${stem}-${name}.svg`, text: svg }));
     const files = [{ file: `${stem}.md`, text: toMarkdown(lines) }, ...plots];
     for (const { file, text } of files) writeFileSync(file, text);
@@ -108,7 +109,7 @@ export class Report {
   }
 
   /** Like `save`, but also prints which targets were met. */
-  finish(): readonly string[] {
+  finish(): Promise<readonly string[]> {
     this.progress.clear();
     for (const text of targetsText(this.lines)) this.print(text);
     return this.save();

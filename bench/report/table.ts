@@ -1,4 +1,5 @@
 /** Formats results for the terminal and as Markdown. */
+import { markdownTable } from 'markdown-table';
 import type { Line, LineOf, Sampled } from './line.ts';
 import { formatMachine } from './machine.ts';
 
@@ -44,7 +45,7 @@ export function toMarkdown(lines: readonly Line[]): string {
   const table = (header: readonly string[], rows: readonly (readonly string[])[]) =>
     rows.length === 0
       ? []
-      : [[header, header.map((_, i) => (i === 0 ? '---' : '---:')), ...rows].map(markdownRow).join('\n')];
+      : [markdownTable([header, ...rows], { align: header.map((_, at) => (at === 0 ? '' : 'r')) })];
   const list = (items: readonly string[]) =>
     items.length === 0 ? [] : [items.map((item) => `- ${item}`).join('\n')];
   const parts = [
@@ -152,12 +153,9 @@ function peerText({ name, version, guarantees }: LineOf<'peer'>): string {
   return `${name}, ${version}: ${guarantees}`;
 }
 
+/** Rows are printed as they are measured, so the widths are fixed. */
 function row(name: string, values: readonly string[]): string {
   return `${name.padEnd(NAME_WIDTH)} ${values.map((value, index) => value.padStart(WIDTHS[index] ?? 0)).join('')}`;
-}
-
-function markdownRow(values: readonly string[]): string {
-  return `| ${values.join(' | ')} |`;
 }
 
 function number(value: number): string {

@@ -123,7 +123,7 @@ measuring('an interrupted soak prints a verdict for the time it ran', async (t) 
   const svg = await readFile(join(directory, plot), 'utf8');
   t.deepEqual(
     svg.match(/https?:[^"]*/g),
-    ['http://www.w3.org/2000/svg'],
-    'the XML namespace is the only URL',
+    ['http://www.w3.org/2000/svg', 'http://www.w3.org/1999/xlink'],
+    'the XML namespaces are the only URLs',
   );
 });

@@ -1,3 +1,4 @@
+import textTable from 'text-table';
 import type { Availability } from './measures.ts';
 import type { Report, Sample } from './run.ts';
 
@@ -104,11 +105,9 @@ function formatResources(samples: readonly Sample[]): string {
   ].join('; ');
 }
 
+/** Indented under a heading. */
 export function table(rows: readonly (readonly string[])[]): string {
-  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
-  return rows
-    .map((row) => `  ${row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join('  ')}`.trimEnd())
-    .join('\n');
+  return textTable(rows.map((row) => ['', ...row]));
 }
 
 export function ms(milliseconds: number): string {

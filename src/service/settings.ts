@@ -4,7 +4,7 @@ import { LOG_LEVELS, type LogLevel } from '../base/observe/levels.ts';
 import { canonicalHost, type ListenAddress, parseNode } from '../consensus/cluster/addresses.ts';
 import type { Address } from '../consensus/cluster/configuration.ts';
 import { DAMAGED_SUFFIX } from '../consensus/store/directory/directory.ts';
-import { countIn, millisecondsIn } from '../counter/policy/syntax.ts';
+import { countIn, millisecondsIn, spanOf } from '../counter/policy/syntax.ts';
 
 /** The settings of one node. A flag overrides its environment variable, which overrides the default. */
 export interface Settings {
@@ -61,7 +61,6 @@ export interface Settings {
   readonly traceSample: number;
 }
 
-const MS_PER_UNIT = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const MAX_SAMPLE = 999_999;
 
 export const idArgument = new Argument('<id>', "name of this node's data directory, such as 1").argParser(
@@ -178,13 +177,7 @@ const networkOptions = (): Option[] => [
 const keyOptions = (): Option[] => [
   setting('--key-retention <duration>', 'how long idempotency keys and holds are remembered')
     .default(MAX_RETENTION_MS, '24h')
-    .argParser(
-      durationWithin(
-        `${MIN_RETENTION_MS / MS_PER_UNIT.m}m`,
-        `${MAX_RETENTION_MS / MS_PER_UNIT.h}h`,
-        '10m or 6h',
-      ),
-    ),
+    .argParser(durationWithin(spanOf(MIN_RETENTION_MS), spanOf(MAX_RETENTION_MS), '10m or 6h')),
   setting(
     '--max-keys <count>',
     'number of stored idempotency keys and holds from which new ones are rejected',
@@ -202,7 +195,7 @@ const backupOptions = (): Option[] => [
     .default(60_000, '1m')
     .argParser(durationWithin('100ms', '5m', '10s or 1m')),
   setting('--backup-retention <duration>', 'how far back in time a restore can go')
-    .default(14 * MS_PER_UNIT.d, '14d')
+    .default(millisecondsIn('14d'), '14d')
     .argParser(durationWithin('1s', '3650d', '48h or 30d')),
 ];
 

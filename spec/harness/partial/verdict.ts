@@ -1,3 +1,4 @@
+import { markdownTable } from 'markdown-table';
 import type { Instance } from '../instance.ts';
 import { waits } from '../measures.ts';
 import { ms, table } from '../report.ts';
@@ -96,15 +97,11 @@ const COLUMNS: Readonly<Record<string, (verdict: Verdict) => string>> = {
 
 /** The table at the end of a run. */
 export function markdown(verdicts: readonly Verdict[]): string {
-  const columns = Object.entries(COLUMNS).map(([title, cell], index) => {
-    const cells = [title, ...verdicts.map(cell)];
-    const width = Math.max(...cells.map(({ length }) => length));
-    const padded = cells.map((text) => (index === 0 ? text.padEnd(width) : text.padStart(width)));
-    return padded.toSpliced(1, 0, (index === 0 ? '' : ':').padStart(width, '-'));
+  const cells = Object.values(COLUMNS);
+  const rows = verdicts.map((verdict) => cells.map((cell) => cell(verdict)));
+  return markdownTable([Object.keys(COLUMNS), ...rows], {
+    align: cells.map((_, at) => (at === 0 ? '' : 'r')),
   });
-  return (columns[0] ?? [])
-    .map((_, row) => `| ${columns.map((cells) => cells[row]).join(' | ')} |`)
-    .join('\n');
 }
 
 /** A 202 is a failure too: with a dead node, the same request gets a 200. */

@@ -1,4 +1,6 @@
 /** `quorate backups`, and how all commands choose among the clusters in an archive. */
+
+import table from 'text-table';
 import { ago, bytes, count, plural } from '../../../dashboard/format.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { timeIn } from '../../counter/policy/syntax.ts';
@@ -7,7 +9,7 @@ import { type ClusterBackups, clustersIn } from '../../service/backup/archive/ca
 import { QUICK_BYTES, type Verdict } from '../../service/backup/archive/chain.ts';
 import { openToRestore } from '../../service/backup/archive/open.ts';
 import { EXIT_CODES } from './exit.ts';
-import { formatTime, ProgressLine, table } from './output.ts';
+import { formatTime, ProgressLine } from './output.ts';
 
 /** The flags that select a moment of an archive. */
 export interface Moment {

@@ -1,9 +1,10 @@
 /** `quorate credits grant`, `revoke` and `show`, and `quorate activity`. */
+
+import table from 'text-table';
 import type { Grant } from '../../../clients/js/src/credits.ts';
 import { isDuplicate } from '../../../clients/js/src/reply.ts';
 import { ACTIVITY_HEADINGS, activityRow, GRANT_HEADINGS, grantRow } from '../../../dashboard/account.ts';
 import { type Print, type RequestOptions, withClient } from './counters.ts';
-import { table } from './output.ts';
 
 interface NoteOptions extends RequestOptions {
   readonly note?: string;

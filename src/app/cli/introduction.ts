@@ -1,6 +1,8 @@
 /** What `quorate cluster` prints once its nodes are ready. */
+
+import table from 'text-table';
 import { loadPolicies } from '../../counter/policy/reload.ts';
-import { PITCH, table } from './output.ts';
+import { PITCH } from './output.ts';
 
 interface ReadyMember {
   readonly id: string;

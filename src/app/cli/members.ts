@@ -1,6 +1,7 @@
 /** `quorate members`: lists the nodes of a cluster and changes its membership. */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import table from 'text-table';
 import * as z from 'zod';
 import { parseNode } from '../../consensus/cluster/addresses.ts';
 import type { Address } from '../../consensus/cluster/configuration.ts';
@@ -8,7 +9,7 @@ import { majority } from '../../consensus/paxos/environment.ts';
 import { loopbackHint, RESTORE_ADVICE } from './advice.ts';
 import { CommandFailure } from './exit.ts';
 import { failOver, probe } from './failover.ts';
-import { ProgressLine, table } from './output.ts';
+import { ProgressLine } from './output.ts';
 import {
   expectOk,
   isInDoubt,

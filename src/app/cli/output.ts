@@ -59,19 +59,6 @@ export class ProgressLine {
   }
 }
 
-/** Left-aligns each column to the width of its longest cell. */
-export function table(rows: readonly (readonly string[])[]): string {
-  const width = (column: number) => Math.max(...rows.map((row) => row[column]?.length ?? 0));
-  return rows
-    .map((row) =>
-      row
-        .map((cell, at) => cell.padEnd(width(at)))
-        .join('  ')
-        .trimEnd(),
-    )
-    .join('\n');
-}
-
 /** Says which counters damaged data may have wrong. It lists all of them, because each needs a look. */
 export function formatStale(names: readonly string[]): string {
   const effect = 'may be missing or stale, or lack keys and holds, so that a retry counts again';

@@ -1,5 +1,6 @@
 /** `quorate plan set`, `show` and `clear`, and `quorate override set` and `end`. */
 
+import table from 'text-table';
 import {
   type Period,
   type Plan,
@@ -25,7 +26,6 @@ import {
 import { SUBSCRIPTION_MEMBERS } from '../../counter/policy/requests.ts';
 import type { CustomerReport } from '../../protocols/http/routes/customers.ts';
 import { HINTS, type Print, type RequestOptions, type WriteOptions, withClient } from './counters.ts';
-import { table } from './output.ts';
 import { requestOk } from './request.ts';
 import type { Targets } from './targets.ts';
 
@@ -179,7 +179,7 @@ function showUnknownPlan({ message }: QuorateError, usage: Usage, print: Print):
 
 /** Omits the tables that have only headings. */
 function withTables(text: string, tables: readonly string[][][]): string {
-  return [text, ...tables.filter(({ length }) => length > 1).map(table)].join('\n\n');
+  return [text, ...tables.filter(({ length }) => length > 1).map((rows) => table(rows))].join('\n\n');
 }
 
 /** A quota leaves out unlimited limits, so their usage comes from the open periods. */

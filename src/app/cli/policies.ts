@@ -1,11 +1,12 @@
 /** `quorate policies check`, which reads the file as a node would. It contacts one only with `--node`. */
 import type { Command } from 'commander';
+import table from 'text-table';
 import { type Assigned, endOf } from '../../counter/policy/assignment.ts';
 import { boundsJson, unlimitedAllowanceWarning } from '../../counter/policy/bounds.ts';
 import { type DefinedPolicy, type Policies, planBounds, ruleOf } from '../../counter/policy/policies.ts';
 import { billingWarning, loadPolicies, removalWarning } from '../../counter/policy/reload.ts';
 import { customersOf, printable } from './customers.ts';
-import { formatCounters, table } from './output.ts';
+import { formatCounters } from './output.ts';
 import { ForbiddenError } from './request.ts';
 import type { Targets } from './targets.ts';
 

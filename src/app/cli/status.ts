@@ -1,12 +1,13 @@
 /** `quorate status`, which shows the same data as the dashboard, and `quorate` without a command. */
 import { setTimeout as pause } from 'node:timers/promises';
+import table from 'text-table';
 import { ago, count, time } from '../../../dashboard/format.ts';
 import { backupSummary, diagnose } from '../../../dashboard/health.ts';
 import { type ClusterStatus, Model, type NodeView, roleOf, type View } from '../../../dashboard/model.ts';
 import { forCommandLine, RESTORE_ADVICE } from './advice.ts';
 import { exitOnOutputError } from './exit.ts';
 import { Failover, failOver } from './failover.ts';
-import { PITCH, table } from './output.ts';
+import { PITCH } from './output.ts';
 import { isTransient, jsonOf, type NodeResponse, requestNode, requestOk, urlOf } from './request.ts';
 import { isUrl, type Target, type Targets } from './targets.ts';
 

@@ -1,9 +1,9 @@
 /** `quorate tokens`: creates, lists and revokes access tokens. It edits the token file and never contacts a node. */
 import { open, readFile, realpath, rename, rm } from 'node:fs/promises';
+import table from 'text-table';
 import { explain } from '../../base/observe/explain.ts';
 import { decodeText, ENCODING_ADVICE } from '../../base/runtime/text.ts';
 import { createSecret, formatTokens, hashOf, parseTokens, type Token } from '../../service/auth/tokens.ts';
-import { table } from './output.ts';
 
 export type TokenGrant = Pick<Token, 'read' | 'add' | 'assign' | 'admin' | 'newCounters' | 'newKeys'>;
 

@@ -1,5 +1,6 @@
 /** `quorate top`: the hottest and the most rejected counters. Clients use all nodes, so it adds up what each one has seen. */
 
+import table from 'text-table';
 import { count, escapeName, restriction } from '../../../dashboard/format.ts';
 import { MAX_TOP } from '../../base/limits.ts';
 import type { TopReport } from '../../protocols/http/routes/activity.ts';
@@ -7,7 +8,6 @@ import type { ConfigReport } from '../../service/api/service.ts';
 import { mergeRankings, type Ranked } from '../../service/statistics/top.ts';
 import { exitOnOutputError } from './exit.ts';
 import { failOver } from './failover.ts';
-import { table } from './output.ts';
 import { peerOf, requestOk } from './request.ts';
 import type { Target, Targets } from './targets.ts';
 

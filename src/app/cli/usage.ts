@@ -1,12 +1,12 @@
 /** `quorate usage`: shows one counter's periods, or writes a report for a prefix. */
 
 import { createHash } from 'node:crypto';
+import table from 'text-table';
 import { pathOf } from '../../../clients/js/src/arguments.ts';
 import { parseObject } from '../../../clients/js/src/reply.ts';
 import { MAX_BACKUP_LINE_BYTES } from '../../base/limits.ts';
 import { download, writeOutput } from './export.ts';
 import { failOver } from './failover.ts';
-import { table } from './output.ts';
 import { requestOk, streamFrom, UnavailableError } from './request.ts';
 import type { Target, Targets } from './targets.ts';
 
