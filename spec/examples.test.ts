@@ -173,7 +173,7 @@ test.serial('each program in clients/js/README.md prints what its comments say',
   // spec/client/package.test.ts runs the program that needs TLS, and the shell commands.
   // spec/client/billing/javascript.test.ts runs the server.
   for (const block of blocks.filter((one) => !/https:\/\/|app\.listen/.test(one))) {
-    const program = block.replace(
+    const program = `process.env.QUORATE_NODES = '127.0.0.1:${clusterPort}';\n${block}`.replace(
       /'quorate-client(?:\/([\w-]+))?'/g,
       (_, entry = 'quorate') => `'./clients/js/src/${entry}.ts'`,
     );

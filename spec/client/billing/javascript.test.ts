@@ -31,16 +31,14 @@ const reader = new Quorate({ nodes, timeout: 60_000 });
 function runExample(t: ExecutionContext, text: string, replacements: Readonly<Record<string, string>>) {
   const blocks = blocksOf(readFileSync(join(root, 'clients/js/README.md'), 'utf8'), 'js');
   let program = blocks.find((block) => block.includes(text)) ?? '';
-  const local = {
-    "'quorate-client'": "'./clients/js/src/quorate.ts'",
-    'http://127.0.0.1:7777': `${nodes[0]}`,
-  };
+  const local = { "'quorate-client'": "'./clients/js/src/quorate.ts'" };
   for (const [from, to] of Object.entries({ ...local, ...replacements })) {
     t.true(program.includes(from), from);
     program = program.replace(from, to);
   }
   const child = spawn(process.execPath, ['--input-type=module', '--eval', program], {
     cwd: root,
+    env: { ...process.env, QUORATE_NODES: nodes.join() },
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   t.teardown(() => child.kill('SIGKILL'));
@@ -79,7 +77,7 @@ test.serial(
 
 test.serial("through SIGTERM, the README's job bills what it has reported", async (t) => {
   const child = runExample(t, 'withHolds', {
-    "'] })": "'], timeout: 60_000 })",
+    'new Quorate()': 'new Quorate({ timeout: 60_000 })',
     'return text;': "console.log('reported'); await new Promise(() => {});",
   });
   await once(child.stdout, 'data');
