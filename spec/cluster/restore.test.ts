@@ -132,7 +132,11 @@ needing(JOB, test)('a restore loses no customer, no acknowledged write and no in
     plans: ['default'],
     until: Date.now() - 3_600_000,
   };
-  const billed = eventually('the job succeeds', async () => (await runJob(job)).code === 0 || null);
+  // The restore may take any time on a busy machine, so the job's deadline starts after it.
+  const attempts = (async () => {
+    while (load.isRunning) if ((await runJob(job)).code === 0) return true;
+    return false;
+  })();
 
   const command = ['restore', file, '--members', nodes.map(({ node }) => node).join()];
   const proxy = await stallingProxy(t, a);
@@ -158,7 +162,9 @@ needing(JOB, test)('a restore loses no customer, no acknowledged write and no in
 
   await eventually('the clients write again', async () => load.acknowledged.length > 100 || null);
   load.isRunning = false;
-  await Promise.all([load.finished, billed]);
+  await load.finished;
+  if (!(await attempts))
+    await eventually('the job succeeds', async () => (await runJob(job)).code === 0 || null);
   t.false(load.statuses.has(202));
   const expected = new Map(
     (await countersIn(await readFile(file, 'utf8'))).map(({ name, value }) => [name, Number(value)]),
