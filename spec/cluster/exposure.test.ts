@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
+import { INVITATION_PATH } from '../../src/consensus/transport/peer-routes.ts';
 import { LAUNCHER } from '../../testbed/built.ts';
 import { eventually } from '../../testbed/cluster/processes.ts';
 import { missing, Network } from '../../testbed/network/network.ts';
@@ -114,7 +115,7 @@ onMachines('the commands that a node prints secure a cluster on three machines',
   t.truthy(
     await eventually('a write', async () => (await increment(SECOND, { authorization })) === 200 || null),
   );
-  t.is((await fetch(`http://${SECOND}:7777/peer/invitation`, { method: 'POST', body: '{}' })).status, 403);
+  t.is((await fetch(`http://${SECOND}:7777${INVITATION_PATH}`, { method: 'POST', body: '{}' })).status, 403);
 });
 
 onMachines('--open and its variable serve other machines, with a warning', async (t) => {
