@@ -93,6 +93,18 @@ needing(mounting('tmpfs'), test.serial)(
   },
 );
 
+needing(mounting('tmpfs'), test.serial)(
+  'a volume that is unmounted after a write does not look like lost backups',
+  async (t) => {
+    const mountPoint = await temporaryDirectory(t);
+    execFileSync('mount', ['-t', 'tmpfs', 'none', mountPoint]);
+    const archive = new DirectoryArchive(join(mountPoint, 'quorate'));
+    t.teardown(() => archive.close());
+    await archive.prepare().finally(() => execFileSync('umount', [mountPoint]));
+    await t.throwsAsync(archive.list('store/'), { name: 'NotMounted' });
+  },
+);
+
 test.serial('the loss of the whole directory shows in the status, the metrics and the log', async (t) => {
   const parent = await temporaryDirectory(t);
   const { node } = await start(t, 1, join(parent, 'backups'));

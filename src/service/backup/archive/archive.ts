@@ -42,8 +42,8 @@ export interface Archive {
   /** Rejects if the location is wrong. Only a node calls it, because it creates a directory that is missing. */
   prepare(): Promise<void>;
   /**
-   * For a directory: where its file system is mounted. `prepare` sets it. From then on, `prepare` and `put` reject with a
-   * NotMounted while that file system is gone.
+   * For a directory: where its file system is mounted. `prepare` sets it. From then on, `prepare`, `put` and `list` reject
+   * with a NotMounted while that file system is gone.
    */
   mountPoint?: string | undefined;
   /** Whether the location is on the same file system as one of these local paths. Only a directory can be. */

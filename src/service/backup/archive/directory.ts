@@ -67,6 +67,8 @@ export class DirectoryArchive implements Archive {
       if (stats !== undefined)
         files.push({ name, size: stats.size, tag: `${stats.mtimeMs} ${stats.ctimeMs}` });
     }
+    // Otherwise the files on a volume that was just unmounted would count as lost.
+    if (this.mountPoint !== undefined) await this.#run(() => this.#expectMount());
     return { folders: found.filter((one) => one.isDirectory()).map(({ name }) => name), files };
   }
 
