@@ -88,7 +88,9 @@ const hasMypy = PYTHON !== null && spawnSync('mypy', ['--version']).status === 0
 
 needs('mypy', hasMypy)("the Python package and its README's programs pass mypy --strict", async (t) => {
   const project = await temporaryDirectory(t);
-  const programs = blocksOf(read('python/README.md'), 'python').filter((one) => !/fastapi|flask/.test(one));
+  const programs = blocksOf(read('python/README.md'), 'python').filter(
+    (one) => !/fastapi|flask|gunicorn/.test(one),
+  );
   // Strict mode rejects a comment that ignores nothing, so these fail if a method has lost its types.
   const mistakes = `import quorate
 quorate.Quorate().add("a", "1")  # type: ignore[arg-type]

@@ -223,6 +223,8 @@ class Counters(Case):
     def test_one_invalid_addition_keeps_all_from_being_sent(self):
         for invalid in Addition(".."), Addition("a", 1.0), Addition("a", key=""), Addition("a", key="\ud800"):
             self.assertRaises((TypeError, ValueError), quorate.add_many, [Addition(self.name), invalid])
+        for other in Charge("a", 1), ("a", 1):
+            self.assertRaisesRegex(TypeError, "takes Addition", quorate.add_many, [Addition(self.name), other])
         self.assertRaises(TypeError, quorate.get_many, self.name)
         self.assertEqual(self.state(), (0, 0))
 

@@ -203,7 +203,7 @@ quorate.Quorate(timeout=60).holding(sys.argv[1], 10).__enter__().report(6)"""
             job.report(3)
             client.close()
             self.assertEqual(self.state(), (3, 100))
-            job.report(5)
+            self.assertRaisesRegex(RuntimeError, "the client was closed", job.report, 5)
         self.assertEqual(self.state(), (103, 0))
         self.assertRegex(" ".join(logs.output), "^[^,]* used 5, but was billed 3, because the client was closed[^,]*$")
 

@@ -29,9 +29,10 @@ const uvicornTest = needing({ QUORATE_CURRENT_PYTHON: existsSync(current) }, tes
 const UVICORN = `'${current}' -m ${printed('sh', 'uvicorn').trim().replace(/\d+$/, '1')} --port $PORT`;
 
 /** Returns a function that makes a request, and one that stops the server and waits for it to exit. */
-async function serve(t: ExecutionContext, command: string, program: string) {
+async function serve(t: ExecutionContext, command: string, program: string, config = '') {
   const [cwd, [port]] = await Promise.all([temporaryDirectory(t), freePorts(1)]);
   await writeFile(join(cwd, 'app.py'), program);
+  await writeFile(join(cwd, 'gunicorn.conf.py'), config);
   const env = { ...PYTHON_ENV, PATH: process.env.PATH, PORT: `${port}`, QUORATE_NODES: nodes.join() };
   const child = spawn('sh', ['-c', `exec ${command}`], { cwd, env, stdio: ['ignore', 'ignore', 'pipe'] });
   let output = '';
@@ -109,3 +110,29 @@ gunicornTest('the middleware for Flask bills the last calls of a worker', async 
   await stop();
   t.is(await quorate.consistentValue('api:acme'), 3n);
 });
+
+for (const worker of ['gevent', 'gthread'])
+  gunicornTest(`the streaming example bills the tokens that a ${worker} worker has sent`, async (t) => {
+    const model = `
+import time
+
+def model():
+    while True:
+        yield "t"
+        time.sleep(0.05)
+`;
+    const name = `llm:${worker}`;
+    const program = printed('python', 'llm:eve')
+      .replace('llm:eve', name)
+      .replace(/\["It .*?\]/, 'model()');
+    const command = `'${gunicorn}' -m gunicorn -k ${worker} --threads 4 --graceful-timeout 11 --bind 127.0.0.1:$PORT app:app`;
+    const { get, stop } = await serve(t, command, model + program, printed('python', 'post_worker_init'));
+    let tokens = 0n;
+    const responses = await Promise.all([1, 2, 3].map(() => get('/answer')));
+    const streams = responses.map(async ({ body }) => {
+      for await (const piece of body ?? []) tokens += BigInt(piece.length);
+    });
+    await Promise.all([stop(), Promise.allSettled(streams)]);
+    t.true(tokens >= 3n);
+    t.like(await quorate.available(name), { value: tokens, held: 0n });
+  });

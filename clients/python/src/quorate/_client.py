@@ -252,8 +252,9 @@ class Quorate(_Client):
     def close(self, timeout: Duration = CLOSE_SECONDS) -> None:
         """Commits what running jobs have reported, waits for all commits and calls, and closes the connections.
 
-        Commits that are still being retried after `timeout` go to `on_commit_failed`. Watches end. The client stays
-        usable, so a job that has reported nothing yet is billed if it ends before the process does.
+        Commits that are still being retried after `timeout` go to `on_commit_failed`. Watches end, and `report` raises
+        in the jobs that were committed. The client stays usable, so a job that has reported nothing yet is billed if it
+        ends before the process does.
         """
         run(self._session().close(timeout))
 

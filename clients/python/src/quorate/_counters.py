@@ -113,6 +113,8 @@ class Counters:
         """
         requests = []
         for one in additions:
+            if not isinstance(one, Addition):
+                raise TypeError(f"add_many takes Addition(name, amount) for each counter; got {one!r}")
             if one.key is not None:
                 key_field(one.key)
             request = _add_request(one.name, one.amount, one.bounds)

@@ -115,7 +115,7 @@ class Job:
         Raises:
             TypeError, ValueError: The report is invalid. It still shows that work was done, so each counter without a
                 valid report is charged its whole hold.
-            RuntimeError: The block has ended.
+            RuntimeError: The block has ended, or closing the client has billed it. Stop the work, which is unbilled.
         """
         with self._lock:
             if self._has_exited:
@@ -125,6 +125,9 @@ class Job:
             except (TypeError, ValueError):
                 self._reports = self._amounts | self._reports
                 raise
+            # The report is kept all the same, so that the end of the block logs what went unbilled.
+            if self._commits is not None:
+                raise RuntimeError("the job has ended, because the client was closed, so this report is not billed")
 
     def _checked(self, amount: int, name: str | None) -> dict[str, int]:
         if name is None and len(set(self._amounts.values())) > 1:

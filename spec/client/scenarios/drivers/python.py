@@ -5,6 +5,7 @@ import inspect
 import json
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 from quorate import (
     Addition,
@@ -130,7 +131,8 @@ class Driver:
 
     async def finish(self, report=None, fails=False):
         if report is not None:
-            self.job.report(int(report))
+            with suppress(RuntimeError):  # It raises after "close".
+                self.job.report(int(report))
         failure = (RuntimeError, RuntimeError(), None) if fails else (None, None, None)
         await done((self.job.__aexit__ if IS_ASYNC else self.job.__exit__)(*failure))
 
