@@ -223,7 +223,7 @@ test('the SBOM lists the bundled packages and their native code, and no test dep
 test('a package that was packed without a build reports that', async (t) => {
   const launcher = join(directory, 'unbuilt/bin/quorate');
   await cp(join(root, 'bin/quorate'), launcher);
-  await t.throwsAsync(execute(launcher), { code: 1, message: /Run `npm run release`/ });
+  await t.throwsAsync(execute(launcher), { code: 1, message: /this package was never built/ });
 });
 
 test('the bundle includes files that a module loads relative to import.meta.url', async (t) => {
