@@ -40,7 +40,7 @@ const REDIS_COMMANDS = [
 ];
 const nameOf = (customer: number) => `api:${10_000 + customer}`;
 
-/** A customer who used 9 units in a month that is long over. */
+/** A customer who used 9 units in a month that is long over. `history: 3` keeps four months. */
 function customerOf(at: number): CounterRecord {
   const now = new Date();
   const [startedAt, resetsAt] = [-3, -2].map((ago) =>
@@ -48,7 +48,7 @@ function customerOf(at: number): CounterRecord {
   );
   const lines = [{ plan: 'default', included: '9', credited: '0', over: '0' }];
   const ledger = { allowance: '9', waived: '0', lines };
-  const period = { calendar: 'month/1/UTC', used: '9', history: { periods: 3, status: 'ended' }, ledger };
+  const period = { calendar: 'month/1/UTC', used: '9', history: { periods: 4, status: 'ended' }, ledger };
   return { name: nameOf(at), value: '9', limits: [{ ...period, startedAt, resetsAt }] } as CounterRecord;
 }
 
