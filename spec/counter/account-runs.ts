@@ -334,6 +334,9 @@ class Run {
     const [random, { name, allowance }] = [this.#random, model.plan];
     const time = model.now + HOUR * (0.5 + random.below(random.pick([10, 400])));
     const anchor = random.chance(0.2) ? 1 + random.below(7) : time;
+    // The model identifies a cycle by its time of the week, so it can't have two periods whose anchors are whole weeks apart.
+    const phase = anchor % LENGTHS.week;
+    if (anchor === time && model.periods.some((one) => one !== model.period && one.anchor === phase)) return;
     const period = model.moveTo(anchor, random.chance(0.5) ? random.pick(PLANS) : {});
     const resumed = anchor === time && model.plan.name !== name ? model.resume() : undefined;
     if (resumed !== undefined || model.plan.allowance < allowance) this.#excuse();

@@ -225,7 +225,10 @@ export class AccountModel {
   moveTo(anchor: number, plan: Partial<Plan> = {}): Period | undefined {
     const old = this.period;
     this.plan = { ...this.plan, ...plan, anchor };
-    return this.periods.includes(old) ? this.#move(old) : undefined;
+    if (!this.periods.includes(old)) return undefined;
+    // A time that is whole weeks from the old anchor has the same boundaries, but can still bring the end forward.
+    const isInPhase = this.period === old && anchor > 7 && anchor !== old.givenAnchor;
+    return isInPhase && old.end > this.now + LENGTHS.week ? this.#moveToTime(old, anchor) : this.#move(old);
   }
 
   #move(old: Period): Period | undefined {
@@ -238,6 +241,10 @@ export class AccountModel {
       if (this.now - start < LENGTHS.day && start !== old.start) return undefined;
       return Object.assign(old, { anchor, givenAnchor: anchor, zone, end: start + LENGTHS.week });
     }
+    return this.#moveToTime(old, anchor);
+  }
+
+  #moveToTime(old: Period, anchor: number): Period {
     let end = anchor;
     while (end - LENGTHS.week >= old.end) end -= LENGTHS.week;
     return Object.assign(old, { anchor: anchor % LENGTHS.week, givenAnchor: anchor, zone: 0, end });
