@@ -49,7 +49,7 @@ interface Ending<T> {
   readonly key?: string | undefined;
 }
 
-const DEFINITE = ['NotCounted', 'OutOfBounds', 'HoldEnded'];
+const DEFINITE = ['NotCounted', 'Contention', 'OutOfBounds', 'HoldEnded'];
 
 async function ending<T>(call: Promise<T>): Promise<Ending<T>> {
   try {
