@@ -11,21 +11,25 @@ const NONE = { counted: 0, pending: 0, rejected: 0, failed: 0, reads: 0, decided
 /** Three nodes that share 30 writes per second among those that are running. Their clocks are minutes apart. */
 function cluster() {
   const clock = { now: 0, offset: 0 };
+  const sent = { messages: 0 };
   const nodes = new Map<string, { own: ActivityHistory; shared: ClusterHistory; counted: number }>();
   const peersOf = (id: string): HistoryPeers => ({
     alive: () => new Set([...nodes.keys()].filter((other) => other !== id)),
-    sendApplicationMessage: (to, message) => nodes.get(to)?.shared.receive(id, message),
+    sendApplicationMessage(to, message) {
+      sent.messages += 1;
+      nodes.get(to)?.shared.receive(id, message);
+    },
   });
   const start = (id: string) => {
     const own = new ActivityHistory();
     nodes.set(id, { own, shared: new ClusterHistory(own, () => clock.now), counted: 0 });
     for (const [other, { shared }] of nodes) if (other !== id) shared.linkUp(id);
   };
-  const run = (intervals: number) => {
+  const run = (intervals: number, writes = 60) => {
     for (let left = intervals; left > 0; left -= 1) {
       clock.now += HISTORY_INTERVAL_MS;
       for (const [id, node] of nodes) {
-        node.counted += 60 / nodes.size;
+        node.counted += writes / nodes.size;
         node.own.add(clock.now + clock.offset + 60_000 * id.charCodeAt(0), {
           ...NONE,
           counted: node.counted,
@@ -40,7 +44,7 @@ function cluster() {
       clock.now,
     ).map(({ counted }) => counted);
   for (const id of 'abc') start(id);
-  return { clock, nodes, start, run, chartAt };
+  return { clock, sent, nodes, start, run, chartAt };
 }
 
 test('the chart keeps the traffic of a node that is down, and of one that has restarted', (t) => {
@@ -54,6 +58,29 @@ test('the chart keeps the traffic of a node that is down, and of one that has re
   start('c');
   run(2);
   for (const id of 'abc') t.deepEqual(chartAt(id), Array(8).fill(30), id);
+});
+
+test('idle nodes send nothing, not even to a node that has restarted', (t) => {
+  const { sent, start, run, chartAt } = cluster();
+  run(3, 0);
+  start('a');
+  run(3, 0);
+  t.is(sent.messages, 0);
+  t.deepEqual(chartAt('b'), Array(5).fill(0));
+});
+
+test('the chart of a restarted node shows idle intervals as zero, and nothing from long ago', (t) => {
+  const { start, run, chartAt } = cluster();
+  run(1);
+  run(HISTORY_MS / HISTORY_INTERVAL_MS - 1, 0);
+  run(2);
+  run(2, 0);
+  run(1);
+  run(1, 0);
+  start('a');
+  run(2, 0);
+  t.deepEqual(chartAt('a').slice(-7), [30, 30, 0, 0, 30, 0, 0]);
+  t.is(chartAt('a').filter((rate) => rate > 0).length, 3);
 });
 
 test('after a partition, a node sends its history to two peers per interval, and no history of a node that is back', (t) => {

@@ -1,6 +1,7 @@
 /**
- * The request counts of the other nodes, which each one sends after every interval. A node's own history ends with its
- * process, and a chart without it would make the traffic that moves to the other nodes look like a spike.
+ * The request counts of the other nodes, which each one sends after every interval with requests, so that an idle cluster
+ * stays quiet. A node's own history ends with its process, and a chart without it would make the traffic that moves to the
+ * other nodes look like a spike.
  */
 
 import { z } from 'zod';
@@ -60,7 +61,7 @@ export class ClusterHistory {
     this.#clock = clock;
   }
 
-  /** One for each node that has had an interval within HISTORY_MS. */
+  /** This node's, and one for each node that has had requests within HISTORY_MS. Intervals without any may be missing. */
   get all(): NodeHistory[] {
     return [...this.#nodes.keys()].flatMap((node) => this.#historyOf(node) ?? []);
   }
@@ -71,8 +72,7 @@ export class ClusterHistory {
     this.#merge(RECEIVER, latest);
     for (const [node, { endedAt }] of this.#nodes)
       if (this.#clock() - endedAt > HISTORY_MS) this.#nodes.delete(node);
-    const message = encode(SENDER, latest);
-    for (const peer of peers.alive()) peers.sendApplicationMessage(peer, message);
+    send(peers, peers.alive(), SENDER, latest);
     for (const peer of [...this.#behind].slice(0, PEERS_PER_INTERVAL)) this.#catchUp(peer, peers);
   }
 
@@ -97,7 +97,7 @@ export class ClusterHistory {
     for (const node of this.#nodes.keys()) {
       if (node !== peer && alive.has(node)) continue;
       const about = node === RECEIVER ? SENDER : node === peer ? RECEIVER : node;
-      peers.sendApplicationMessage(peer, encode(about, this.#historyOf(node) as NodeHistory));
+      send(peers, [peer], about, this.#historyOf(node) as NodeHistory);
     }
   }
 
@@ -114,10 +114,18 @@ export class ClusterHistory {
     const kept = known.samples.filter(({ time }) => time <= latest);
     const byTime = new Map([...kept, ...samples].map((sample) => [sample.time, sample]));
     const merged = [...byTime.values()].sort((a, b) => a.time - b.time).slice(-MAX_SAMPLES);
-    this.#nodes.set(node, { endedAt: Math.max(known.endedAt, endedAt), samples: merged });
+    const since = (merged.at(-1)?.time ?? 0) - HISTORY_MS;
+    const recent = merged.filter(({ time }) => time > since);
+    this.#nodes.set(node, { endedAt: Math.max(known.endedAt, endedAt), samples: recent });
   }
 }
 
-function encode(about: string, history: NodeHistory): ApplicationMessage {
-  return { kind: PEER_MESSAGES.requestCounts, payload: Buffer.from(JSON.stringify({ about, ...history })) };
+function send(peers: HistoryPeers, to: Iterable<NodeId>, about: string, history: NodeHistory): void {
+  if (history.samples.every(isIdle)) return;
+  const payload = Buffer.from(JSON.stringify({ about, ...history }));
+  for (const peer of to) peers.sendApplicationMessage(peer, { kind: PEER_MESSAGES.requestCounts, payload });
+}
+
+function isIdle({ counted, pending, rejected, failed, reads }: Sample): boolean {
+  return counted + pending + rejected + failed + reads === 0;
 }
