@@ -52,9 +52,8 @@ const overhead: Scenario = {
     // A cluster has no leader until its first write.
     await stage.load.increment(stage.node(1), HOT);
     await stage.linked();
-    // The node's timers don't follow --scale.
-    await pause(paddingPeriod(LINK_PROBE_INTERVAL_MS * scaleOf(stage.nodes.length)));
-    await stage.wait(2);
+    // The node's timers don't follow --scale. On a busy machine, the write's last messages start the padding seconds later.
+    await pause(2 * paddingPeriod(LINK_PROBE_INTERVAL_MS * scaleOf(stage.nodes.length)));
     const began = performance.now();
     const { bytes, packets } = await stage.trafficOf(() => stage.wait(12));
     const nodeSeconds = (stage.nodes.length * (performance.now() - began)) / 1_000;
