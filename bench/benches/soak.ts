@@ -1,19 +1,21 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { explain } from '../../src/base/observe/explain.ts';
 import { Certificates } from '../../testbed/cluster/certificates.ts';
+import { FeedConsumer } from '../../testbed/cluster/feed-consumer.ts';
 import { HEAP_SAMPLES, heapOf, withHeapProbe } from '../../testbed/cluster/heap.ts';
 import { metricsAt } from '../../testbed/cluster/metrics.ts';
 import { PolicyFile } from '../../testbed/cluster/policy-file.ts';
 import { eventually, type NodeProcess } from '../../testbed/cluster/processes.ts';
 import { growthOf, type Point, SETTLED } from '../../testbed/growth.ts';
 import { anonymousOf, descriptorsOf, diskOf } from '../../testbed/process-stats.ts';
+import { SeededRandom } from '../../testbed/random.ts';
 import { interruptible } from '../../testbed/resources.ts';
 import type { LineOf, Sampled } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
 import { faults, type Stage } from '../soak/faults.ts';
 import { Plans } from '../soak/plans.ts';
 import { Traffic } from '../soak/traffic.ts';
-import { Workload } from '../soak/workload.ts';
+import { PLAIN, Workload } from '../soak/workload.ts';
 import { type Bench, type Settings, SHORT_RETENTION, Violated, withQuorate } from './bench.ts';
 
 /** The number of intervals that a soak reports, and their minimum length in seconds. */
@@ -80,6 +82,9 @@ async function runSoak(
   report.progress.show(`creating ${workload.permanent} counters`);
   await plans.reload(cluster.nodes);
   await traffic.begin();
+  const [consumer, followed] = [new FeedConsumer('', PLAIN), new AbortController()];
+  const urls = cluster.nodes.map(({ url }) => url);
+  const following = noted(consumer.run(urls, new SeededRandom(seed), followed.signal));
   const since = performance.now();
   const now = () => (performance.now() - since) / 1_000;
   report.progress.show('soak', () => `of ${seconds} s, ${injected.length} faults`);
@@ -112,16 +117,20 @@ async function runSoak(
     report.progress.show('reading back the counters');
     await revive(cluster.nodes);
     await traffic.verify(cluster.nodes);
-    if (problems.length === 0)
+    if (problems.length === 0) {
+      await compareCopy(consumer, cluster.nodes);
       await awaitPurge(cluster.nodes, workload.permanent, plans, report, interrupted);
+    }
   } catch (error) {
     problems.push(explain(error));
   }
+  followed.abort();
+  await following;
   const parts = report.lines.filter((line) => line.type === 'part');
   const levels = levelsOf(parts, cluster.nodes[0]?.id ?? '');
   const logged = eventsOf(cluster.nodes);
   report.flatness({ seconds: watched, faults: injected.length, levels, problems, logged });
-  if (problems.length === 0) reportTotals(workload, plans, report);
+  if (problems.length === 0) reportTotals(workload, plans, consumer, report);
   const growing = levels.filter(({ grows }) => grows).map(({ name }) => `${name} grows`);
   if (growing.length + problems.length > 0) throw new Violated([...problems, ...growing].join('; '));
 }
@@ -142,6 +151,20 @@ async function inject(
     injected.push(fault.name);
     await fault.inject({ ...stage, survivor, victim });
     for (const node of stage.cluster.nodes) await node.ready();
+  }
+}
+
+/** Throws unless the consumer's copy ends up equal to each node's export. */
+async function compareCopy(consumer: FeedConsumer, nodes: readonly NodeProcess[]): Promise<void> {
+  for (const node of nodes) {
+    let differences = ['no export'];
+    await eventually(`the feed's copy equals the export of node ${node.id}`, async () => {
+      const { status, body } = await node.request('GET', '/export');
+      if (status === 200) differences = consumer.differences(body);
+      return differences.length === 0 ? true : null;
+    }).catch((error: Error) => {
+      throw new Error(`${error.message}: ${differences.slice(0, 10).join(', ')}`);
+    });
   }
 }
 
@@ -171,10 +194,17 @@ async function awaitPurge(
     report.figure('time until only permanent counters are stored', (performance.now() - since) / 1_000, 's');
 }
 
-function reportTotals({ pools, shortLived, unknown }: Workload, plans: Plans, report: Report): void {
+function reportTotals(
+  { pools, shortLived, unknown }: Workload,
+  plans: Plans,
+  { counts }: FeedConsumer,
+  report: Report,
+): void {
   for (const { title, sums } of pools) report.sums(title, sums);
   report.figure('plain increments with an unknown outcome', unknown, 'requests');
   report.figure('short-lived counters, all gone', shortLived, 'counters');
+  for (const [what, count] of Object.entries(counts))
+    report.figure(`the feed's consumer, whose copy is exact: ${what}`, count, what);
   report.figure('plan changes', plans.total('changed'), 'requests');
   report.figure('rejections under a plan, all checked', plans.total('rejected'), 'requests');
   const { totals, lines } = plans.accounts;

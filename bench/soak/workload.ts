@@ -8,6 +8,7 @@ import { ACCEPT_JSON, type FailoverClient, type Send, UnknownOutcome } from './c
 import { type Plans, VISITOR } from './plans.ts';
 import { Pool, TTL, TTL_MS } from './pool.ts';
 
+export const PLAIN = 'plain-';
 const SHORT_LIVED = 'short-';
 /** A hold reserves more than is committed, so that counting the wrong one of the two shows in the sum. */
 const [HELD, COMMITTED] = [3, 2];
@@ -25,7 +26,7 @@ export class Workload {
   /** Without `plans`, it uses no policies and resizes no holds. */
   constructor(plainCounters: number, seed: number, plans: Plans | null) {
     this.#plans = plans;
-    this.#plain = new Pool('plain increments', 'plain-', plainCounters);
+    this.#plain = new Pool('plain increments', PLAIN, plainCounters);
     this.#random = new SeededRandom(seed);
   }
 

@@ -141,6 +141,7 @@ measuring('an interrupted soak prints a verdict for the time it ran', async (t) 
   t.is(await ended, 0, said());
   t.regex(said(), /too short to show growth, after .* minutes and 0 faults/);
   t.regex(said(), /sums verified: \d+ acknowledged in 100 counters/);
+  t.regex(said(), /the feed's consumer, whose copy is exact: changes +[1-9]/);
   for (const kind of ['idempotency keys', 'holds', 'all-or-nothing requests', 'customers with a plan'])
     t.true(said().includes(` acknowledged in 20 counters: ${kind}`), kind);
   const [plot = ''] = (await readdir(directory)).filter((name) => name.endsWith('.svg'));

@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { type ChangedCounter, Quorate, QuorateError } from '../../../clients/js/src/quorate.ts';
+import { Quorate, QuorateError } from '../../../clients/js/src/quorate.ts';
+import { FeedConsumer } from '../../../testbed/cluster/feed-consumer.ts';
 import { SeededRandom } from '../../../testbed/random.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import type { Instance } from '../instance.ts';
@@ -11,8 +12,6 @@ const PREFIX = 'followed:';
 const RISING = `${PREFIX}rising:`;
 const [NAMES, WRITERS, WRITE_PAUSE_MS] = [60, 4, 10];
 const SHORT_TTL_MS = 500;
-/** How long a consumer stays with one node, and the share of its pages after which it crashes without storing the cursor. */
-const [STAY_MS, CRASHES] = [1_000, 0.1];
 
 async function write(quorate: Quorate, random: SeededRandom, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
@@ -32,74 +31,12 @@ async function write(quorate: Quorate, random: SeededRandom, signal: AbortSignal
   }
 }
 
-class Consumer {
-  readonly copy = new Map<string, ChangedCounter>();
-  readonly counts = { changes: 0, deletions: 0, resets: 0 };
-  readonly #highest = new Map<string, bigint>();
-  #cursor = '';
-
-  /** Follows one node after another, including those that are down or cut off. */
-  async run(nodes: readonly Quorate[], random: SeededRandom, stopped: AbortSignal): Promise<void> {
-    while (!stopped.aborted) {
-      const signal = AbortSignal.any([stopped, AbortSignal.timeout(STAY_MS)]);
-      for await (const page of random
-        .pick(nodes)
-        .follow({ prefix: PREFIX, after: this.#cursor, limit: 20, signal })) {
-        if (page.reset) this.copy.clear();
-        this.counts.resets += Number(page.reset);
-        for (const change of page.changes) this.#apply(change);
-        if (random.chance(CRASHES)) break;
-        this.#cursor = page.cursor;
-      }
-    }
-  }
-
-  #apply(change: ChangedCounter): void {
-    const { name, value, deleted } = change;
-    const highest = this.#highest.get(name) ?? 0n;
-    if (value < highest) throw new InvariantViolation(`the feed has ${name} at ${value} after ${highest}`);
-    if (name.startsWith(RISING)) this.#highest.set(name, value);
-    if (deleted) this.copy.delete(name);
-    else this.copy.set(name, change);
-    this.counts[deleted ? 'deletions' : 'changes'] += 1;
-  }
-}
-
-interface Row {
-  readonly name?: string;
-  /** An export also has idempotency keys, which have none. */
-  readonly value?: unknown;
-  readonly expiresAt?: Date | string | null;
-}
-
-/** One line for each followed counter that hasn't expired. */
-function linesOf(rows: readonly Row[]): string[] {
-  return rows
-    .filter(({ name, value }) => name?.startsWith(PREFIX) && value != null)
-    .map(({ name, value, expiresAt }) => ({
-      name,
-      value,
-      ends: expiresAt ? Number(new Date(expiresAt)) : Infinity,
-    }))
-    .filter(({ ends }) => ends > Date.now())
-    .map(({ name, value, ends }) => `${name} ${value} until ${ends}`);
-}
-
-async function compare(node: Instance, consumer: Consumer): Promise<void> {
+async function compare(node: Instance, consumer: FeedConsumer): Promise<void> {
   let differences = ['no export'];
   const isEqual = async () => {
     const { status, body } = await node.request('/export');
-    if (status !== 200) return false;
-    const exported = new Set(
-      linesOf(
-        body
-          .trimEnd()
-          .split('\n')
-          .map((line) => JSON.parse(line)),
-      ),
-    );
-    differences = [...exported.symmetricDifference(new Set(linesOf([...consumer.copy.values()])))];
-    return exported.size > 0 && differences.length === 0;
+    if (status === 200) differences = consumer.differences(body);
+    return differences.length === 0;
   };
   await within("the consumer's copy equals an export", isEqual).catch((error: Error) => {
     throw new InvariantViolation(`${error.message}: ${differences.join(', ')}`);
@@ -130,9 +67,8 @@ export const feed: Scenario = {
     const urls = stage.nodes.map(({ url }) => url);
     const seeded = () => new SeededRandom(stage.random.below(2 ** 31));
     const [writing, following] = [new AbortController(), new AbortController()];
-    const [quorate, consumer] = [new Quorate({ nodes: urls }), new Consumer()];
+    const [quorate, consumer] = [new Quorate({ nodes: urls }), new FeedConsumer(PREFIX, RISING)];
     const writers = Array.from({ length: WRITERS }, () => write(quorate, seeded(), writing.signal));
-    const direct = urls.map((url) => new Quorate({ nodes: [url] }));
     const play = async () => {
       try {
         await injectFaults(stage).finally(() => writing.abort());
@@ -144,7 +80,7 @@ export const feed: Scenario = {
     };
     // A violation must not end the scenario while a fault is still to come.
     for (const result of await Promise.allSettled([
-      consumer.run(direct, seeded(), following.signal),
+      consumer.run(urls, seeded(), following.signal),
       play(),
       ...writers,
     ]))
