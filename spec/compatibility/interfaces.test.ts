@@ -30,6 +30,7 @@ const CORRECTIONS = [
   /^POST \/config request.body.application\/json.forget\[\] has the maxLength 260 /,
 ];
 
+const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 const releases = globSync('*/openapi.ndjson', { cwd: RELEASES }).map(dirname);
 
 for (const release of releases) {
@@ -41,7 +42,7 @@ for (const release of releases) {
       ...nameBreaks(JSON.parse(read('metrics.json')), documentedMetrics(ROOT)),
       ...nameBreaks(JSON.parse(read('command-line.json')), await commandLineOf(ROOT)),
     ];
-    const exceptions = [...Object.values(EXCEPTIONS), ...CORRECTIONS];
+    const exceptions = release === version ? [] : [...Object.values(EXCEPTIONS), ...CORRECTIONS];
     t.deepEqual(
       breaks.filter((one) => !exceptions.some((exception) => exception.test(one))),
       [],
@@ -58,7 +59,6 @@ test('the changelog announces each exception, and its latest release has fixture
   const [, latest = ''] = changelog.split('\n## ');
   const steps = latest.split('\n### ').find((one) => one.startsWith('Upgrade steps')) ?? '';
   for (const words of Object.keys(EXCEPTIONS)) t.true(steps.includes(words), words);
-  const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   t.true(
     releases.includes(version) || !changelog.includes(`\n## ${version} `),
     `run: npm run fixtures -- ${version}`,

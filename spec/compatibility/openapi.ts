@@ -3,6 +3,8 @@
  * compares enums by position and accepts the removal of an optional response field.
  */
 
+import { isDeepStrictEqual } from 'node:util';
+
 type Direction = 'request' | 'response';
 
 export interface Schema {
@@ -128,7 +130,7 @@ function* keywordBreaks(old: Schema, now: Schema, direction: Direction): Generat
   for (const keyword of UPPER_BOUNDS)
     if (Number(old[keyword] ?? Infinity) > Number(now[keyword])) yield changed(keyword);
   if (old.enum === undefined && now.enum !== undefined) yield 'accepts only some values';
-  if (old.default !== undefined && old.default !== now.default) yield changed('default');
+  if (old.default !== undefined && !isDeepStrictEqual(old.default, now.default)) yield changed('default');
   if (old.additionalProperties !== false && now.additionalProperties === false) yield 'rejects other fields';
 }
 
