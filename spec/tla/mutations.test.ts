@@ -29,6 +29,11 @@ const IN_CI = [
   'terms/runs-catch-up',
   'terms/runs-leader-catch-up',
   'terms/runs-replace',
+  'terms/shared-steady',
+  'terms/shared-at-voter',
+  'terms/shared-after-purge',
+  'terms/shared-grow',
+  'terms/shared-replace',
 ];
 const CHEAP = [...IN_CI, 'recovery/expiry', 'recovery/overlap', 'time/steps'];
 

@@ -9,7 +9,11 @@ export const sharedReadMutations: readonly Mutation[] = [
   },
   {
     name: "13: a chosen vote above the reader's commit point is left out",
-    replace: [['  /\\ s.records[r].chosen.id <= request.above\n', '']],
+    // The model keeps a vote after it is chosen, so either condition alone would cover a voter's chosen vote.
+    replace: [
+      ['s.records[r].vote.id <= request.above', 'OpenVote(s, r).id <= request.above'],
+      ['  /\\ s.records[r].chosen.id <= request.above\n', ''],
+    ],
     model: 'terms/shared-after-purge',
     caughtBy: 'ReadsAreLinearizable',
   },
