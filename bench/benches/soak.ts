@@ -168,7 +168,10 @@ async function compareCopy(consumer: FeedConsumer, nodes: readonly NodeProcess[]
   }
 }
 
-/** Throws unless every node ends up storing exactly `permanent` records, and no rows but the lasting ones. An interrupt skips this. */
+/**
+ * Throws unless every node ends up storing the `permanent` records, and no rows but the lasting ones. An account may also have
+ * the note of a rejected charge (src/service/api/shortfalls.ts), which lasts until its limit resets. An interrupt skips this.
+ */
 async function awaitPurge(
   nodes: readonly NodeProcess[],
   permanent: number,
@@ -179,15 +182,20 @@ async function awaitPurge(
   report.progress.show('waiting for keys, holds and short-lived counters to be purged');
   const since = performance.now();
   for (const node of nodes) {
+    let stored: Awaited<ReturnType<typeof storedAt>> | null = null;
     const isPurged = async () => {
-      const stored = await storedAt(node, plans).catch(() => null);
-      return interrupted.aborted || (stored?.records === permanent && stored.keys === 0) ? true : null;
+      stored = await storedAt(node, plans).catch(() => null);
+      const notes = (stored?.records ?? 0) - permanent;
+      const isDone = stored?.keys === 0 && notes >= 0 && notes <= plans.accounts.size;
+      return interrupted.aborted || isDone ? true : null;
     };
     await eventually(
       `node ${node.id} stores ${permanent} records and no keys`,
       isPurged,
       PURGE_SECONDS * 1_000,
-    );
+    ).catch((error: Error) => {
+      throw new Error(`${error.message}, but it has ${JSON.stringify(stored)}`);
+    });
   }
   if (interrupted.aborted) report.skipped('the check that all records and keys are purged', 'interrupted');
   else

@@ -8,7 +8,7 @@ import { keyHeader } from '../load/requests.ts';
 import { Accounts } from './accounts.ts';
 import { ACCEPT_JSON, type FailoverClient } from './client.ts';
 import type { Unit } from './ledger.ts';
-import { Pool, TTL } from './pool.ts';
+import { Pool, TTL, TTL_MS } from './pool.ts';
 
 /** This window starts before the run and outlasts it, so its usage is the counter's value. */
 const WINDOW = 'year';
@@ -32,6 +32,8 @@ interface Customer {
   started: number;
   admitted: number;
   rejected: number;
+  /** The holds that may be committed after they expire. Those can be billed as overage, which uses up no later plan's limit. */
+  late: number;
 }
 
 export class Plans {
@@ -53,7 +55,7 @@ export class Plans {
     this.#random = new SeededRandom(seed + 1);
     // The workload creates each counter with one unit.
     const created = { assigned: 0, subscription: null, changed: 0, started: 1, admitted: 1, rejected: 0 };
-    this.#customers = this.pool.counters.map((name) => ({ name, limits: ['listed'], ...created }));
+    this.#customers = this.pool.counters.map((name) => ({ name, limits: ['listed'], late: 0, ...created }));
   }
 
   /** The number of plan changes or of rejections. */
@@ -131,13 +133,14 @@ export class Plans {
     const { name, assigned, admitted, rejected } = customer;
     const { loaded } = this.#listed;
     customer.started += 1;
-    const { code, value = 0 } = await (this.#random.chance(0.25) ? hold : add)(client, name);
+    const { code, value = 0 } = await (this.#random.chance(0.25) ? hold : add)(client, customer);
     const limits = customer.limits
       .slice(assigned)
       .flatMap((limit) => (limit === 'listed' ? [loaded, this.#listed.written] : limit));
     if (code === undefined) {
       const least = Math.max(Number(value), admitted + 1);
-      if (least > Math.max(...limits)) throw new Error(`${name} reached ${least} with a limit of ${limits}`);
+      if (least > Math.max(...limits) + customer.late)
+        throw new Error(`${name} reached ${least} with a limit of ${limits}`);
       customer.admitted += 1;
       this.pool.sums.acknowledge(name, 1);
       return;
@@ -158,17 +161,20 @@ interface Decision {
   readonly value?: string;
 }
 
-async function add(client: FailoverClient, name: string): Promise<Decision> {
+async function add(client: FailoverClient, { name }: Customer): Promise<Decision> {
   const headers = ACCEPT_JSON + keyHeader(randomUUID());
   return JSON.parse(await client.retry((to) => to.post(`/counter/${name}`, '1', headers), [200, 409]));
 }
 
-async function hold(client: FailoverClient, name: string): Promise<Decision> {
-  const path = `/counter/${name}/holds/${randomUUID()}`;
+async function hold(client: FailoverClient, customer: Customer): Promise<Decision> {
+  const [path, since] = [`/counter/${customer.name}/holds/${randomUUID()}`, performance.now()];
+  customer.late += 1;
   const { code } = JSON.parse(
     await client.retry((to) => to.put(`${path}?ttl=${TTL}`, '1', ACCEPT_JSON), [200, 409]),
   );
   // The void keeps a delayed attempt from placing the hold after all.
   await client.retry((to) => (code === undefined ? to.post(`${path}/commit?force`, '') : to.delete(path)));
+  // Half of the TTL allows for cluster time's error.
+  if (code !== undefined || performance.now() - since < TTL_MS / 2) customer.late -= 1;
   return { code };
 }
