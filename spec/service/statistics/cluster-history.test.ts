@@ -69,6 +69,19 @@ test('idle nodes send nothing, not even to a node that has restarted', (t) => {
   t.deepEqual(chartAt('b'), Array(5).fill(0));
 });
 
+test('an interval with any kind of request is sent', (t) => {
+  for (const kind of ['counted', 'pending', 'rejected', 'failed', 'reads']) {
+    const own = new ActivityHistory();
+    own.add(0, { ...NONE, [kind]: 1 });
+    const sent: string[] = [];
+    new ClusterHistory(own).share({
+      alive: () => new Set(['b']),
+      sendApplicationMessage: (to) => void sent.push(to),
+    });
+    t.deepEqual(sent, ['b'], kind);
+  }
+});
+
 test('the chart of a restarted node shows idle intervals as zero, and nothing from long ago', (t) => {
   const { start, run, chartAt } = cluster();
   run(1);
