@@ -5,6 +5,7 @@ import { compareVotes, higherVote, type VoteId, voteId } from '../../../src/cons
 import type { Register } from '../../../src/consensus/paxos/message.ts';
 import { EMPTY_REGISTER } from '../../../src/consensus/paxos/message.ts';
 import type { StateMachine } from '../../../src/consensus/register/machine.ts';
+import { compareNames } from '../../../src/consensus/register/name-order.ts';
 import type { EntryRow } from '../../../src/consensus/register/recent-entries.ts';
 import type { Types } from '../../../src/consensus/register/state.ts';
 import { dueAt } from '../../../src/consensus/register/vote.ts';
@@ -225,8 +226,8 @@ export class MemoryStore implements Store {
   }
 
   #page(names: string[], after: string | null, limit: number): string[] {
-    names.sort(compareBytes);
-    return names.filter((name) => after === null || compareBytes(name, after) > 0).slice(0, limit);
+    names.sort(compareNames);
+    return names.filter((name) => after === null || compareNames(name, after) > 0).slice(0, limit);
   }
 
   write(write: StoreWrite, done: Done): void {
@@ -301,7 +302,7 @@ export class MemoryStore implements Store {
 }
 
 export function snapshotOf({ machine, shared, counters, allPending, entries }: MemoryDisk): Snapshot {
-  const names = [...new Set([...counters.keys(), ...allPending.keys()])].sort(compareBytes);
+  const names = [...new Set([...counters.keys(), ...allPending.keys()])].sort(compareNames);
   const stored = names.map(
     (name) =>
       [
@@ -309,12 +310,12 @@ export function snapshotOf({ machine, shared, counters, allPending, entries }: M
         { register: counters.get(name) ?? EMPTY_REGISTER, pending: allPending.get(name) ?? null },
       ] as const,
   );
-  const rows = [...entries].sort(([a], [b]) => compareBytes(a, b)).map(([, row]) => row);
+  const rows = [...entries].sort(([a], [b]) => compareNames(a, b)).map(([, row]) => row);
   const frozen = { counters: new Map(counters), entries: new Map(entries) };
   return {
     shared,
     size: counters.size + entries.size,
-    counters: (after) => (after ? stored.filter(([name]) => compareBytes(name, after) > 0) : stored),
+    counters: (after) => (after ? stored.filter(([name]) => compareNames(name, after) > 0) : stored),
     entries: () => rows,
     register: (counter) => frozen.counters.get(counter) ?? null,
     entry: (key) => frozen.entries.get(key) ?? null,
@@ -346,9 +347,4 @@ function persist(disk: MemoryDisk, write: StoreWrite): void {
   }
   if (shared !== null) disk.shared = shared;
   if (membership !== null) disk.membership = membership;
-}
-
-/** Orders names by their UTF-8 bytes, whereas JavaScript compares UTF-16 code units. */
-function compareBytes(a: string, b: string): number {
-  return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }
