@@ -1,3 +1,4 @@
+import { queryObjects } from 'node:v8';
 import test from 'ava';
 import { startOf } from '../../../src/consensus/paxos/ballot.ts';
 import { RecentNames } from '../../../src/consensus/sync/changes-names.ts';
@@ -59,4 +60,21 @@ test('a search examines few of the names below its ID', (t) => {
   const names = new RecentNames(null);
   for (let slot = 1; slot <= 20_000; slot += 1) names.add(`k${slot}`, id(slot));
   t.deepEqual(names.page('', id(19_999), null, 257), { names: ['k20000'], until: null });
+});
+
+test('the IDs of different ballots stay apart, and off the heap', (t) => {
+  class Ballot {
+    epoch = 1;
+    term = 1;
+    round = 0;
+    node = '';
+  }
+  const idOf = (node: string, slot: number) => ({ ballot: Object.assign(new Ballot(), { node }), slot });
+  const names = new RecentNames(null);
+  for (let slot = 1; slot <= 20_000; slot += 1) names.add(`k${slot}`, idOf(slot % 2 ? 'b' : 'a', slot));
+  t.true(queryObjects(Ballot, { format: 'count' }) < 200);
+  t.deepEqual(
+    ['k1', 'k2', 'k3', 'k4'].map((name) => names.has(name, idOf('b', 1))),
+    [false, false, true, false],
+  );
 });

@@ -1,15 +1,18 @@
+import { ByteWriter } from '../../base/bytes.ts';
 import { MEMORY } from '../../base/runtime/memory.ts';
-import { type Ballot, compareVotes, higherVote, type VoteId, voteId } from '../paxos/ballot.ts';
+import { decodeVoteId, encodeVoteId } from '../codec/protocol.ts';
+import { compareVotes, higherVote, type NodeId, type VoteId, voteId } from '../paxos/ballot.ts';
 import { compareNames, earliest, upperBound } from '../register/name-order.ts';
-import { EncodedKey, Memtable } from '../store/tables/memtable.ts';
+import type { NodeCodec } from '../register/node-id.ts';
+import { EncodedKey, Memtable, type RecordAt } from '../store/tables/memtable.ts';
 
 /** A name takes about this many bytes besides its record in the memtable. */
-const OVERHEAD_BYTES = 48;
+const OVERHEAD_BYTES = 32;
 /** A search for the names above a vote ID also examines up to this many earlier ones. */
 const NAMES_PER_MARK = 256;
 const MAX_PREFIXES = 64;
-/** A memtable would take an empty record for a tombstone. */
-const PRESENT = Buffer.alloc(1);
+
+const writer = new ByteWriter();
 
 /** All matching names up to and including `until`, in no particular order. On the last page, `until` is null. */
 export interface NamePage {
@@ -66,13 +69,19 @@ export class RecentNames {
   }
 }
 
-/** The names are in a memtable, which sorts them as they arrive, and keeps them outside the JavaScript heap. */
+/** The names and their IDs are in a memtable, which sorts them as they arrive, and keeps them outside the JavaScript heap. */
 class Generation {
   readonly names: Memtable;
   readonly summary = new PrefixSummary();
-  /** The ID of each row. */
-  readonly #ballots: Ballot[] = [];
-  readonly #slots: number[] = [];
+  /** The nodes whose ballots occur in the IDs. A record has an index into this list. */
+  readonly #nodes: NodeId[] = [];
+  readonly #nodeCodec: NodeCodec = {
+    encode: (to, node) => {
+      if (!this.#nodes.includes(node)) this.#nodes.push(node);
+      to.natural(this.#nodes.indexOf(node));
+    },
+    decode: (from, what) => this.#nodes[from.natural(what)] as NodeId,
+  };
   /** For each position in the memtable, the highest ID that was added at or before it. */
   readonly #marks: VoteId[] = [];
   #namesAtMark = NAMES_PER_MARK;
@@ -95,29 +104,29 @@ class Generation {
       this.#namesAtMark = 0;
     } else marks[marks.length - 1] = highest;
     this.#namesAtMark += 1;
-    const row = this.names.set(EncodedKey.ofText(name), PRESENT, 0, PRESENT.length, marks.length - 1);
-    this.#ballots[row] = id.ballot;
-    this.#slots[row] = id.slot;
+    encodeVoteId(writer.begin(), id, this.#nodeCodec);
+    this.names.set(EncodedKey.ofText(name), writer.written, 0, writer.length, marks.length - 1);
     this.summary.add(name, id);
   }
 
   page(since: VoteId, after: string | null, limit: number): NamePage {
-    const rows = [...this.names.from(after, upperBound(this.#marks, since, compareVotes)).take(limit)];
-    const nameOf = (row: number) => this.names.keyOf(this.names.recordOf(row));
-    const last = rows[limit - 1];
+    const { names } = this;
+    const rows = names.from(after, upperBound(this.#marks, since, compareVotes)).take(limit);
+    const records = Array.from(rows, (row) => names.recordOf(row));
+    const last = records[limit - 1];
     return {
-      names: rows.filter((row) => this.#isAbove(row, since)).map(nameOf),
-      until: last === undefined ? null : nameOf(last),
+      names: records.filter((record) => this.#isAbove(record, since)).map((record) => names.keyOf(record)),
+      until: last === undefined ? null : names.keyOf(last),
     };
   }
 
   has(name: string, since: VoteId): boolean {
     const record = this.names.find(EncodedKey.ofText(name));
-    return record !== 0 && this.#isAbove(this.names.rowOf(record), since);
+    return record !== 0 && this.#isAbove(record, since);
   }
 
-  #isAbove(row: number, id: VoteId): boolean {
-    return compareVotes({ ballot: this.#ballots[row] as Ballot, slot: this.#slots[row] as number }, id) > 0;
+  #isAbove(record: RecordAt, id: VoteId): boolean {
+    return compareVotes(decodeVoteId(this.names.read(record), this.#nodeCodec), id) > 0;
   }
 }
 
