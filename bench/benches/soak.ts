@@ -31,6 +31,8 @@ const MIN_JUDGED_SECONDS = 210;
 const NOISY_TOLERANCE = 0.25;
 const COUNTERS = 10_000;
 const FEW_COUNTERS = 100;
+/** Enough to fill the change feed's tables of recent names. The load alone would take hours, during which they look like a leak. */
+const CHURNED = 300_000;
 /** What a row is assumed to take on disk. */
 const ROW_BYTES = 300;
 const MB = 1e6;
@@ -85,6 +87,10 @@ async function runSoak(
   const [consumer, followed] = [new FeedConsumer('', PLAIN), new AbortController()];
   const urls = cluster.nodes.map(({ url }) => url);
   const following = noted(consumer.run(urls, new SeededRandom(seed), followed.signal));
+  if (seconds >= MIN_JUDGED_SECONDS && !brief) {
+    report.progress.show(`creating ${CHURNED} counters that expire`);
+    await noted(traffic.churn(CHURNED));
+  }
   const since = performance.now();
   const now = () => (performance.now() - since) / 1_000;
   report.progress.show('soak', () => `of ${seconds} s, ${injected.length} faults`);

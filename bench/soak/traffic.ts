@@ -38,6 +38,10 @@ export class Traffic {
     return this.#workload.begin(this.#clients);
   }
 
+  churn(count: number): Promise<void> {
+    return this.#workload.churn(this.#clients[0] as FailoverClient, count);
+  }
+
   /** Schedules `rate` operations per second in an open loop, and times each from its scheduled start. Throws if one fails. */
   async run(rate: number, signal: AbortSignal): Promise<void> {
     for (let next = performance.now(); !signal.aborted && this.#failure === null; await pause(1)) {

@@ -12,6 +12,7 @@ export const PLAIN = 'plain-';
 const SHORT_LIVED = 'short-';
 /** A hold reserves more than is committed, so that counting the wrong one of the two shows in the sum. */
 const [HELD, COMMITTED] = [3, 2];
+const NAMES_PER_REQUEST = 1_000;
 
 export class Workload {
   readonly #plain: Pool;
@@ -62,6 +63,15 @@ export class Workload {
       await Promise.all(clients.map(write));
     }
     await this.#plans?.accounts.begin(this.#random.pick(clients));
+  }
+
+  /** Creates about `count` counters that expire, as fast as one client can. */
+  async churn(client: FailoverClient, count: number): Promise<void> {
+    for (let first = 0; first < count; first += NAMES_PER_REQUEST) {
+      const lines = Array.from({ length: NAMES_PER_REQUEST }, (_, at) => `${SHORT_LIVED}x${first + at} 1\n`);
+      // Nothing reads these counters, so a retry may count twice.
+      await client.retry((to) => to.post(`/counters?expire=${TTL}`, lines.join('')));
+    }
   }
 
   /** Performs a random operation. Throws if a response is wrong. */
