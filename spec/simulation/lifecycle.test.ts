@@ -144,3 +144,7 @@ test.serial(
     t.notThrows(() => ENTRIES.run(ENTRIES.draw(9_938_862)));
   },
 );
+
+test('more unanswered requests than one timeout can retry are no violation', (t) => {
+  t.notThrows(() => ENTRIES.run(ENTRIES.draw(102_007)));
+});

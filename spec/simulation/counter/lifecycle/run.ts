@@ -258,13 +258,15 @@ function forgetLostNodes(world: LifecycleWorld, cluster: CounterCluster): void {
   if (!isGone()) throw new Error('a lost node is never forgotten');
 }
 
-/** Retries every request that has never been answered, until all have been. */
+/** Retries every request that has never been answered. They take turns, so the timeout starts over when the oldest gets its answer. */
 function answerAll(world: LifecycleWorld, clients: EntryClients): void {
-  const end = world.agenda.now + ANSWER_TIMEOUT_MS;
-  while (clients.unanswered !== null) {
-    if (world.agenda.now >= end) throw new Error(clients.unanswered);
-    clients.retryUnanswered();
-    waitUntil(world, RETRY_INTERVAL_MS, () => clients.unanswered === null);
+  for (let oldest = clients.unanswered; oldest !== null; oldest = clients.unanswered) {
+    const end = world.agenda.now + ANSWER_TIMEOUT_MS;
+    while (clients.unanswered === oldest) {
+      if (world.agenda.now >= end) throw new Error(oldest);
+      clients.retryUnanswered();
+      waitUntil(world, RETRY_INTERVAL_MS, () => clients.unanswered === null);
+    }
   }
 }
 
