@@ -72,7 +72,9 @@ async function checkDashboard(
   page.on('pageerror', (error) => pageErrors.push(`${error.stack}`));
   page.on('console', (message) => {
     // The browser logs every error response, and the test provokes some.
-    const isExpected = /status of (400|503)|net::ERR_(CONNECTION|EMPTY)/.test(message.text());
+    const isExpected = /status of (400|503)|net::ERR_(CONNECTION|EMPTY|SOCKET_NOT_CONNECTED)/.test(
+      message.text(),
+    );
     if (message.type() === 'error' && !isExpected) pageErrors.push(message.text());
   });
   const capture: Capture = async (state) =>
