@@ -1,5 +1,5 @@
 /** Resource usage of the servers (including their children) and of this process, the load generator. */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
 
@@ -24,6 +24,14 @@ export function cpuOf(pids: readonly number[]): Cpu {
   const ended = ticks(statOf(process.pid), ENDED_CHILDREN) * US_PER_TICK;
   const servers = familyOf(pids).reduce((sum, pid) => sum + ticks(statOf(pid), ALL) * US_PER_TICK, 0);
   return { servers, generator: user + system + ended };
+}
+
+/** What each thread waits for in the kernel, or 0 if it is running. It tells a deadlock from a hung disk or a busy loop. */
+export function waitsOf(pid: number): string {
+  const read = (thread: string, file: string) => readFileSync(join(thread, file), 'utf8').trim();
+  return globSync(`/proc/${pid}/task/*`)
+    .map((thread) => `${read(thread, 'comm')}: ${read(thread, 'wchan')}`)
+    .join(', ');
 }
 
 /** The seconds per core for which the hypervisor has run something else while this machine had work (steal time). */

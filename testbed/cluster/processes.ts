@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MALLOC_SETTINGS } from '../../src/base/runtime/node-command.ts';
 import { LAUNCHER } from '../built.ts';
+import { waitsOf } from '../process-stats.ts';
 
 const POLL_MS = 10;
 /** The pause between attempts, as a share of the time waited so far: the awaited process may need the CPU. */
@@ -258,6 +259,8 @@ export class NodeProcess {
       );
     }).catch((error: Error) => {
       error.message += `\n${this.#log}`;
+      if (this.#child !== null && this.unexpectedExit === null)
+        error.message += `\nIts threads: ${waitsOf(this.pid)}`;
       throw error;
     });
   }
