@@ -1,5 +1,6 @@
 /** Resource usage of the servers (including their children) and of this process, the load generator. */
-import { globSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
 
@@ -26,12 +27,9 @@ export function cpuOf(pids: readonly number[]): Cpu {
   return { servers, generator: user + system + ended };
 }
 
-/** What each thread waits for in the kernel, or 0 if it is running. It tells a deadlock from a hung disk or a busy loop. */
+/** Lists each thread's state and wait channel, which distinguish a deadlock from a hung disk or a busy loop. */
 export function waitsOf(pid: number): string {
-  const read = (thread: string, file: string) => readFileSync(join(thread, file), 'utf8').trim();
-  return globSync(`/proc/${pid}/task/*`)
-    .map((thread) => `${read(thread, 'comm')}: ${read(thread, 'wchan')}`)
-    .join(', ');
+  return spawnSync('ps', ['-L', '-o', 'comm,stat,wchan:32', '-p', `${pid}`], { encoding: 'utf8' }).stdout;
 }
 
 /** The seconds per core for which the hypervisor has run something else while this machine had work (steal time). */

@@ -260,7 +260,7 @@ export class NodeProcess {
     }).catch((error: Error) => {
       error.message += `\n${this.#log}`;
       if (this.#child !== null && this.unexpectedExit === null)
-        error.message += `\nIts threads: ${waitsOf(this.pid)}`;
+        error.message += `\nIts threads:\n${waitsOf(this.pid)}`;
       throw error;
     });
   }
