@@ -80,7 +80,9 @@ export function laterEntry(
       const at = page + hit;
       if (at + 8 > file.size) return null;
       const found = file.read(at + 4, at + 8).readUInt32BE();
-      if (found > number && endOfEntry(location, file, at - 8, generation, found) !== null)
+      // Old rows can have the pattern by the thousand, and each checksum may cover megabytes.
+      const isPossible = found > number && found < file.size / HEADER_BYTES;
+      if (isPossible && endOfEntry(location, file, at - 8, generation, found) !== null)
         return { number: found, at: at - 8 };
     }
   }
