@@ -178,6 +178,42 @@ test('a few hot counters among many idle ones do not end the pauses', (t) => {
   t.is(pagesOf(cluster).length, UNPACED_PAGES + 5);
 });
 
+test('pages are short while the majority depends on the node that catches up, so that writes get through', (t) => {
+  const pagesWith = (hasThird: boolean) => {
+    const cluster = behind([], 1_000);
+    for (const counter of names(300))
+      cluster.testNode('a').core.apply(counter, keyed(add(1n), 'key'), () => {});
+    cluster.settle();
+    if (hasThird) cluster.connectAll();
+    else {
+      cluster.isolate('b');
+      cluster.connect(['a', 'c']);
+    }
+    cluster.settle();
+    t.is(cluster.testNode('c').disk.counters.size, 301);
+    const rows = cluster.sent.flatMap(({ to, message }) =>
+      to === 'c' && message.type === 'entriesPage' ? message.entries.length : [],
+    );
+    return [Math.max(...pagesOf(cluster).map(({ votes }) => votes.length)), Math.max(...rows)];
+  };
+  t.deepEqual(pagesWith(true), [300, 300]);
+  t.deepEqual(pagesWith(false), [128, 128]);
+});
+
+test('a catch-up in short pages finishes although clients create counters faster than its paced pages arrive', (t) => {
+  const cluster = behind(names(128 * 2 * UNPACED_PAGES), 1_000);
+  cluster.isolate('b');
+  const { core } = cluster.testNode('c');
+  const before = core.stats.catchUps;
+  write(cluster, 'c', 'busy');
+  cluster.connect(['a', 'c']);
+  for (let tick = 0; tick < 3 * UNPACED_PAGES; tick += 1) {
+    write(cluster, 'a', ...names(150, `order:${100 + tick}:`));
+    cluster.tick(1);
+  }
+  t.true(core.stats.catchUps > before);
+});
+
 test('a node whose disk hangs stops asking for pages, so that they do not pile up in memory', (t) => {
   const counters = names(6 * LAZY_FLUSH_SIZE);
   const cluster = behind(counters, LAZY_FLUSH_SIZE / 2);

@@ -2,6 +2,7 @@ import { BYTES_PER_PAGE, COUNTERS_PER_PAGE, LAZY_FLUSH_SIZE, ticks } from '../..
 import type { CatchUpMessage } from '../cluster/messages.ts';
 import type { Engine } from '../engine/engine.ts';
 import { compareBallots, compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import { majority } from '../paxos/environment.ts';
 import { compareNames, earliest } from '../register/name-order.ts';
 import { sizeOfRow } from '../register/recent-entries.ts';
 import type { NamedVote } from '../register/run.ts';
@@ -12,6 +13,8 @@ import type { Follower } from './follower.ts';
 
 /** Records in a page for a slow peer, which may keep losing its link and asking again. */
 const COUNTERS_PER_SLOW_PAGE = 512;
+/** Records in a page within a data center, while the majority has no node to spare. */
+const COUNTERS_PER_SHORT_PAGE = 128;
 /** How long a node that follows the leader waits for the missing advances before it catches up instead. */
 export const CATCH_UP_DELAY_TICKS = ticks(400);
 /** A page is requested again once a probe that was sent this much later has come back without it. */
@@ -213,7 +216,18 @@ export class CatchUp {
 
   #pageSizeFor(node: NodeId): number {
     const isSlow = this.#engine.environment.network.isSlow(node);
-    return this.#options.pageSize ?? (isSlow ? COUNTERS_PER_SLOW_PAGE : COUNTERS_PER_PAGE);
+    return this.#pageSize(isSlow ? COUNTERS_PER_SLOW_PAGE : COUNTERS_PER_PAGE);
+  }
+
+  /**
+   * If the majority depends on the node that catches up, each step of every write waits there behind a page. Pages are then short, but
+   * they grow with the distance, because each costs a round trip.
+   */
+  #pageSize(usual: number): number {
+    const { alive, nodes, farthest } = this.#engine.environment;
+    const hasSpare = alive.size > majority(nodes.length);
+    const limit = hasSpare ? Infinity : COUNTERS_PER_SHORT_PAGE * (1 + farthest);
+    return Math.min(this.#options.pageSize ?? usual, limit);
   }
 
   /** The page is a snapshot of the durable state. */
@@ -316,7 +330,7 @@ export class CatchUp {
   /** Returns the end of the range that was compared. It is before the page's end if this node has many more records. */
   #deleteUnlisted({ after, until: end, votes, others }: CatchUpPage, target: VoteId): string | null {
     const engine = this.#engine;
-    const limit = 2 * (this.#options.pageSize ?? COUNTERS_PER_PAGE);
+    const limit = 2 * this.#pageSize(COUNTERS_PER_PAGE);
     const stored = engine.store.names(after || null, limit);
     const until = earliest([end, stored[limit - 1] ?? null]);
     const own = [...stored, ...engine.counters.unflushed(after || null, until).map(({ name }) => name)];
@@ -339,8 +353,7 @@ export class CatchUp {
     run.pages += 1;
     const newer = received.filter((id) => compareVotes(id, run.target) > 0).length;
     // A few hot counters on an otherwise empty page don't make the catch-up any longer.
-    if (2 * newer > Math.max(received.length, this.#options.pageSize ?? COUNTERS_PER_SLOW_PAGE))
-      run.pages = 0;
+    if (2 * newer > Math.max(received.length, this.#pageSize(COUNTERS_PER_SLOW_PAGE))) run.pages = 0;
     const isPaced = run.pages >= UNPACED_PAGES && this.#options.isInUse();
     run.askAt = isPaced ? now + Math.min(CATCH_UP_DELAY_TICKS, Math.max(1, 2 * (now - run.askedAt))) : now;
     this.review();
