@@ -4,6 +4,7 @@ import { DEFAULT_MAX_ENTRIES } from '../../../src/base/limits.ts';
 import type { Instance } from '../../../src/consensus/cluster/instance.ts';
 import type { Membership } from '../../../src/consensus/cluster/membership.ts';
 import type { PeerMessage, Transport } from '../../../src/consensus/cluster/messages.ts';
+import type { NetworkHealth } from '../../../src/consensus/cluster/network-health.ts';
 import { GROUP_COMMIT_SIZE } from '../../../src/consensus/engine/group-commit.ts';
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import type { Acks } from '../../../src/consensus/register/acks.ts';
@@ -38,6 +39,7 @@ export interface TestNodeOptions {
   /** In ticks. Null for the server's default, which follows the distances. */
   readonly commitTimeout?: number | null;
   readonly pageSize?: number;
+  readonly network?: NetworkHealth;
   readonly flushGroup?: number;
   readonly maxEntries?: number;
   /** Creates a trace recorder for each run of a node. */
@@ -113,6 +115,7 @@ export class TestNode {
       failed: (error) => this.failures.push(error),
       absentVoterTimeout,
       pageSize,
+      network: options.network,
       flushGroup,
       maxEntries,
       isDiskFull: () => this.isDiskFull,

@@ -1,7 +1,12 @@
 import test from 'ava';
 import { BYTES_PER_PAGE, LAZY_FLUSH_SIZE, MAX_DIGITS } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/consensus/cluster/messages.ts';
-import { CATCH_UP_TIMEOUT_TICKS, UNPACED_PAGES } from '../../../src/consensus/sync/catch-up.ts';
+import { UNMEASURED } from '../../../src/consensus/cluster/network-health.ts';
+import {
+  CATCH_UP_TIMEOUT_TICKS,
+  DISTANCE_DELAY_TICKS,
+  UNPACED_PAGES,
+} from '../../../src/consensus/sync/catch-up.ts';
 import { keyed } from '../../counter/batches.ts';
 import { add } from '../../counter/operations.ts';
 import { about } from '../engine/messages.ts';
@@ -198,6 +203,21 @@ test('pages are short while the majority depends on the node that catches up, so
   };
   t.deepEqual(pagesWith(true), [300, 300]);
   t.deepEqual(pagesWith(false), [128, 128]);
+});
+
+test('short pages grow with the distance, but not while its estimate may still be too high', (t) => {
+  const cluster = TestCluster.led(THREE, { network: { ...UNMEASURED, farthest: 20 } });
+  cluster.isolate('c');
+  write(cluster, 'a', ...names(1_000));
+  cluster.tick(DISTANCE_DELAY_TICKS);
+  cluster.isolate('b');
+  const release = cluster.delay(isAfter('k3'));
+  cluster.connect(['a', 'c']);
+  cluster.tick(DISTANCE_DELAY_TICKS);
+  release();
+  // The delayed page was requested repeatedly. The first one also covers a counter that hasn't changed.
+  const sizes = new Map(pagesOf(cluster).map(({ after, votes }) => [after, votes.length]));
+  t.deepEqual([...sizes.values()], [127, 128, 384, 361]);
 });
 
 test('a catch-up in short pages finishes although clients create counters faster than its paced pages arrive', (t) => {

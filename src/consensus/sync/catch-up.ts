@@ -15,6 +15,8 @@ import type { Follower } from './follower.ts';
 const COUNTERS_PER_SLOW_PAGE = 512;
 /** Records in a page within a data center, while the majority has no node to spare. */
 const COUNTERS_PER_SHORT_PAGE = 128;
+/** Pages ignore the distance for this long, because a new link to a busy node seems longer than it is. */
+export const DISTANCE_DELAY_TICKS = ticks(5_000);
 /** How long a node that follows the leader waits for the missing advances before it catches up instead. */
 export const CATCH_UP_DELAY_TICKS = ticks(400);
 /** A page is requested again once a probe that was sent this much later has come back without it. */
@@ -77,6 +79,8 @@ export class CatchUp {
   #run: CatchUpRun | null = null;
   /** A commit point that a peer has reported and this node hasn't reached, and the tick of that report. */
   #behind: { readonly commitPoint: VoteId; readonly since: number } | null = null;
+  /** The tick at which a peer last asked for a first page. */
+  #servingSince = 0;
 
   constructor(options: CatchUpOptions) {
     this.#options = options;
@@ -214,25 +218,24 @@ export class CatchUp {
     this.#engine.send(node, { type, start: run.start, after: run.after });
   }
 
+  /** Short pages grow with the distance, because each one costs a round trip. */
   #pageSizeFor(node: NodeId): number {
-    const isSlow = this.#engine.environment.network.isSlow(node);
-    return this.#pageSize(isSlow ? COUNTERS_PER_SLOW_PAGE : COUNTERS_PER_PAGE);
+    const { network, farthest, now } = this.#engine.environment;
+    const scale = now - this.#servingSince < DISTANCE_DELAY_TICKS ? 1 : 1 + farthest;
+    return this.#pageSize(network.isSlow(node) ? COUNTERS_PER_SLOW_PAGE : COUNTERS_PER_PAGE, scale);
   }
 
-  /**
-   * If the majority depends on the node that catches up, each step of every write waits there behind a page. Pages are then short, but
-   * they grow with the distance, because each costs a round trip.
-   */
-  #pageSize(usual: number): number {
-    const { alive, nodes, farthest } = this.#engine.environment;
+  /** Pages are short if the majority depends on the node that catches up, because each step of every write waits there behind one. */
+  #pageSize(usual: number, scale = 1): number {
+    const { alive, nodes } = this.#engine.environment;
     const hasSpare = alive.size > majority(nodes.length);
-    const limit = hasSpare ? Infinity : COUNTERS_PER_SHORT_PAGE * (1 + farthest);
-    return Math.min(this.#options.pageSize ?? usual, limit);
+    return Math.min(this.#options.pageSize ?? usual, hasSpare ? Infinity : scale * COUNTERS_PER_SHORT_PAGE);
   }
 
   /** The page is a snapshot of the durable state. */
   #respond(to: NodeId, { start, after }: CatchUpMessage): void {
-    const { store, shared } = this.#engine;
+    const { store, shared, environment } = this.#engine;
+    if (after === '') this.#servingSince = environment.now;
     const { commitPoint, purgePoint } = shared.durable;
     const isFull = compareVotes(purgePoint, start) > 0;
     const page = store.above(isFull ? null : start, after || null, this.#pageSizeFor(to));
@@ -330,7 +333,7 @@ export class CatchUp {
   /** Returns the end of the range that was compared. It is before the page's end if this node has many more records. */
   #deleteUnlisted({ after, until: end, votes, others }: CatchUpPage, target: VoteId): string | null {
     const engine = this.#engine;
-    const limit = 2 * this.#pageSize(COUNTERS_PER_PAGE);
+    const limit = 2 * Math.max(this.#pageSize(COUNTERS_PER_PAGE), votes.length + others.length);
     const stored = engine.store.names(after || null, limit);
     const until = earliest([end, stored[limit - 1] ?? null]);
     const own = [...stored, ...engine.counters.unflushed(after || null, until).map(({ name }) => name)];
