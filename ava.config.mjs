@@ -71,6 +71,6 @@ export default {
   workerThreads: false,
   // CI has two cores, and many tests spend their time waiting.
   concurrency: 4,
-  // This is an idle timeout: it resets whenever any test finishes.
-  timeout: '5m',
+  // This is an idle timeout: it resets whenever any test finishes. A full test can try a thousand seeds.
+  timeout: process.env.QUORATE_TESTS === 'full' ? '30m' : '5m',
 };

@@ -3,9 +3,8 @@
  * scenarios, and the tests of the benchmarks. With QUORATE_SHARE, any run adds one share of that (see share.ts).
  */
 import { relative } from 'node:path';
-import { setImmediate } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { parseShare, shareOf } from './share.ts';
 
 /**
@@ -46,13 +45,6 @@ export function seeds(usual: number, full: number): readonly number[] & { readon
 /** `full` if it is this test file's turn, or else `usual`. One share gets all of the extra work, so keep it under a minute. */
 export function sized<Size>(usual: Size, full: Size): Size {
   return hasTurn(relative(import.meta.dirname, fileURLToPath(test.meta.file))) ? full : usual;
-}
-
-/** For a test that can take more than five minutes in the full run. AVA gives up after that long without a result. */
-export async function takeLong(t: ExecutionContext): Promise<void> {
-  if (isFull) t.timeout(1_800_000);
-  // The message to AVA must leave before the test blocks the event loop.
-  await setImmediate();
 }
 
 /** How many of a property's `count` random cases to run: usually a fifth in `npm test`, and all of them elsewhere. */

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { hasTurn, takeLong } from '../extent.ts';
+import { hasTurn } from '../extent.ts';
 import { compareAccounts } from './account-runs.ts';
 
 const MIN_SEEDS = 15;
@@ -60,8 +60,7 @@ for (const [title, workload, rare] of [
   ['near its limit, while its terms change under live holds', 'switches', RARE_WITH_SWITCHES],
   ['while the end of its period is moved', 'anchors', RARE_WITH_MOVES],
 ] as const)
-  test.serial(`an account agrees with the reference model ${title}`, async (t) => {
-    await takeLong(t);
+  test(`an account agrees with the reference model ${title}`, (t) => {
     const seen = new Set<string>();
     const unseen = () => rare.filter((one) => !seen.has(one));
     for (let seed = 1; seed <= MAX_SEEDS; seed += 1)

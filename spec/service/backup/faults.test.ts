@@ -2,7 +2,7 @@
 import type { Readable } from 'node:stream';
 import test from 'ava';
 import { SeededRandom } from '../../../testbed/random.ts';
-import { seeds, takeLong } from '../../extent.ts';
+import { seeds } from '../../extent.ts';
 import { MemoryArchive } from './archives.ts';
 import { BackedUpCluster, NODES, restoredFrom } from './backed-up.ts';
 
@@ -86,7 +86,6 @@ function damage(random: SeededRandom, archive: FaultyArchive): void {
 
 for (const seed of seeds(4, 200)) {
   test(`a backup that is reported as healthy has every earlier write, whatever happens to the location (seed ${seed})`, async (t) => {
-    await takeLong(t);
     const [random, archive] = [new SeededRandom(seed), new FaultyArchive()];
     // A short chain is followed by the next one in the background, whose puts come at times that the test doesn't control.
     const hasShortChains = seed % 2 === 0;
