@@ -220,18 +220,32 @@ test('short pages grow with the distance, but not while its estimate may still b
   t.deepEqual([...sizes.values()], [127, 128, 384, 361]);
 });
 
-test('a catch-up in short pages finishes although clients create counters faster than its paced pages arrive', (t) => {
+test('short pages follow each other without pauses, although clients are writing', (t) => {
   const cluster = behind(names(128 * 2 * UNPACED_PAGES), 1_000);
   cluster.isolate('b');
   const { core } = cluster.testNode('c');
   const before = core.stats.catchUps;
   write(cluster, 'c', 'busy');
   cluster.connect(['a', 'c']);
-  for (let tick = 0; tick < 3 * UNPACED_PAGES; tick += 1) {
-    write(cluster, 'a', ...names(150, `order:${100 + tick}:`));
-    cluster.tick(1);
-  }
-  t.true(core.stats.catchUps > before);
+  t.is(core.stats.catchUps, before + 1);
+});
+
+test('a short page examines as many unchanged counters as any other', (t) => {
+  const cluster = behind(names(2_500), 1_000);
+  cluster.connectAll();
+  cluster.settle();
+  cluster.isolate('c');
+  write(cluster, 'a', 'k0', 'k2', 'k999');
+  cluster.settle();
+  cluster.isolate('b');
+  cluster.sent.length = 0;
+  cluster.connect(['a', 'c']);
+  // A second catch-up follows, into the next term.
+  const pages = pagesOf(cluster).slice(0, 3);
+  t.deepEqual(
+    pages.map(({ votes }) => votes.map(({ counter }) => counter)),
+    [['k0'], ['k2'], ['k999']],
+  );
 });
 
 test('a node whose disk hangs stops asking for pages, so that they do not pile up in memory', (t) => {

@@ -13,7 +13,7 @@ import type { Follower } from './follower.ts';
 
 /** Records in a page for a slow peer, which may keep losing its link and asking again. */
 const COUNTERS_PER_SLOW_PAGE = 512;
-/** Records in a page within a data center, while the majority has no node to spare. */
+/** About as many records are sent in a page within a data center, while the majority has no node to spare. */
 const COUNTERS_PER_SHORT_PAGE = 128;
 /** Pages ignore the distance for this long, because a new link to a busy node seems longer than it is. */
 export const DISTANCE_DELAY_TICKS = ticks(5_000);
@@ -26,6 +26,11 @@ export const UNPACED_PAGES = 8;
 
 type CatchUpPage = CatchUpMessage & { readonly type: 'catchUpPage' };
 type EntriesPage = CatchUpMessage & { readonly type: 'entriesPage' };
+
+interface Page<Row> {
+  readonly rows: readonly Row[];
+  readonly until: string | null;
+}
 
 interface CatchUpOptions {
   readonly engine: Engine;
@@ -218,18 +223,31 @@ export class CatchUp {
     this.#engine.send(node, { type, start: run.start, after: run.after });
   }
 
-  /** Short pages grow with the distance, because each one costs a round trip. */
-  #pageSizeFor(node: NodeId): number {
-    const { network, farthest, now } = this.#engine.environment;
-    const scale = now - this.#servingSince < DISTANCE_DELAY_TICKS ? 1 : 1 + farthest;
-    return this.#pageSize(network.isSlow(node) ? COUNTERS_PER_SLOW_PAGE : COUNTERS_PER_PAGE, scale);
+  /** Pages are short if the majority depends on the node that catches up, because each step of every write waits there behind one. */
+  get #hasShortPages(): boolean {
+    const { alive, nodes } = this.#engine.environment;
+    const { pageSize = COUNTERS_PER_PAGE } = this.#options;
+    return alive.size <= majority(nodes.length) && pageSize > COUNTERS_PER_SHORT_PAGE;
   }
 
-  /** Pages are short if the majority depends on the node that catches up, because each step of every write waits there behind one. */
-  #pageSize(usual: number, scale = 1): number {
-    const { alive, nodes } = this.#engine.environment;
-    const hasSpare = alive.size > majority(nodes.length);
-    return Math.min(this.#options.pageSize ?? usual, hasSpare ? Infinity : scale * COUNTERS_PER_SHORT_PAGE);
+  /** A short page examines as many records as any other, unless it finds enough to send. It grows with the distance, because it costs a round trip. */
+  #readPage<Row>(
+    to: NodeId,
+    after: string,
+    read: (after: string | null, limit: number) => Page<Row>,
+  ): Page<Row> {
+    const { network, farthest, now } = this.#engine.environment;
+    const { pageSize = network.isSlow(to) ? COUNTERS_PER_SLOW_PAGE : COUNTERS_PER_PAGE } = this.#options;
+    const scale = now - this.#servingSince < DISTANCE_DELAY_TICKS ? 1 : 1 + farthest;
+    const enough = this.#hasShortPages ? scale * COUNTERS_PER_SHORT_PAGE : pageSize;
+    const rows: Row[] = [];
+    let [until, left] = [after || null, pageSize];
+    do {
+      const part = read(until, Math.min(left, enough));
+      rows.push(...part.rows);
+      [until, left] = [part.until, left - enough];
+    } while (until !== null && left > 0 && rows.length < enough / 2);
+    return { rows, until };
   }
 
   /** The page is a snapshot of the durable state. */
@@ -238,12 +256,15 @@ export class CatchUp {
     if (after === '') this.#servingSince = environment.now;
     const { commitPoint, purgePoint } = shared.durable;
     const isFull = compareVotes(purgePoint, start) > 0;
-    const page = store.above(isFull ? null : start, after || null, this.#pageSizeFor(to));
+    const page = this.#readPage(to, after, (from, limit) => {
+      const { registers, until } = store.above(isFull ? null : start, from, limit);
+      return { rows: registers, until };
+    });
     const votes: NamedVote[] = [];
     const others: string[] = [];
     let { until } = page;
     let bytes = 0;
-    for (const { counter, register } of page.registers) {
+    for (const { counter, register } of page.rows) {
       const vote = register.chosen;
       if (vote === null) continue;
       if (compareVotes(vote, start) > 0) {
@@ -272,7 +293,7 @@ export class CatchUp {
 
   #respondWithEntries(to: NodeId, { start, after }: CatchUpMessage): void {
     const { store, shared } = this.#engine;
-    const page = store.entriesAbove(start, after || null, this.#pageSizeFor(to));
+    const page = this.#readPage(to, after, (from, limit) => store.entriesAbove(start, from, limit));
     let bytes = 0;
     const last = page.rows.find((row) => {
       bytes += sizeOfRow(row);
@@ -333,7 +354,10 @@ export class CatchUp {
   /** Returns the end of the range that was compared. It is before the page's end if this node has many more records. */
   #deleteUnlisted({ after, until: end, votes, others }: CatchUpPage, target: VoteId): string | null {
     const engine = this.#engine;
-    const limit = 2 * Math.max(this.#pageSize(COUNTERS_PER_PAGE), votes.length + others.length);
+    const usual = this.#hasShortPages
+      ? COUNTERS_PER_SHORT_PAGE
+      : (this.#options.pageSize ?? COUNTERS_PER_PAGE);
+    const limit = 2 * Math.max(usual, votes.length + others.length);
     const stored = engine.store.names(after || null, limit);
     const until = earliest([end, stored[limit - 1] ?? null]);
     const own = [...stored, ...engine.counters.unflushed(after || null, until).map(({ name }) => name)];
@@ -348,6 +372,7 @@ export class CatchUp {
   /**
    * While clients are writing, a long catch-up pauses after each page for twice as long as that page took. It hurries once
    * most of a page was written after the target, because writes can add names ahead of it faster than paced pages cover them.
+   * Short pages need no pauses to let writes through.
    */
   #continue(run: CatchUpRun, until: string, received: readonly VoteId[]): void {
     const { now } = this.#engine.environment;
@@ -356,8 +381,9 @@ export class CatchUp {
     run.pages += 1;
     const newer = received.filter((id) => compareVotes(id, run.target) > 0).length;
     // A few hot counters on an otherwise empty page don't make the catch-up any longer.
-    if (2 * newer > Math.max(received.length, this.#pageSize(COUNTERS_PER_SLOW_PAGE))) run.pages = 0;
-    const isPaced = run.pages >= UNPACED_PAGES && this.#options.isInUse();
+    if (2 * newer > Math.max(received.length, this.#options.pageSize ?? COUNTERS_PER_SLOW_PAGE))
+      run.pages = 0;
+    const isPaced = run.pages >= UNPACED_PAGES && this.#options.isInUse() && !this.#hasShortPages;
     run.askAt = isPaced ? now + Math.min(CATCH_UP_DELAY_TICKS, Math.max(1, 2 * (now - run.askedAt))) : now;
     this.review();
   }
