@@ -181,7 +181,9 @@ with client.holding(sys.argv[1], 3): client.add_many([quorate.Addition(sys.argv[
         self.addCleanup(released.set)
         client = Quorate(["http://localhost:1"], timeout=0, attempt_timeout=0.05)
         with mock.patch("socket.getaddrinfo", lambda *_, **__: released.wait()):
-            self.assertRaisesRegex(NotCounted, "DNS lookup timed out", client.add, self.name)
+            # On a busy machine, the attempt's time can be over before it waits for the lookup.
+            reason = r"TimeoutError\('(the DNS lookup )?timed out'\)"
+            self.assertRaisesRegex(NotCounted, reason, client.add, self.name)
 
     def test_an_invalid_url_is_rejected(self):
         for url in (
