@@ -6,7 +6,6 @@ import { crc32 } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { Manifest } from '../../../../src/consensus/store/directory/manifest.ts';
 import { StoreError } from '../../../../src/consensus/store/errors.ts';
-import { laterEntry } from '../../../../src/consensus/store/journal/file-reader.ts';
 import { GROWTH, Journal } from '../../../../src/consensus/store/journal/journal.ts';
 import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
@@ -191,20 +190,6 @@ async function openFiles(): Promise<string[]> {
   const descriptors = await readdir('/proc/self/fd');
   return Promise.all(descriptors.map((file) => readlink(`/proc/self/fd/${file}`).catch(() => '')));
 }
-
-test('old rows that resemble headers do not multiply what a start reads', (t) => {
-  // In a row, a name follows its length, which here equals the generation.
-  const row = Buffer.concat([Buffer.from('000100000a00000000000009', 'hex'), Buffer.from('api:70000')]);
-  const content = Buffer.alloc(1_048_576, Buffer.concat([row, Buffer.alloc(300, 1)]));
-  let checksummed = 0;
-  const read = (start: number, end: number) => {
-    if (end - start > 65_536) checksummed += end - start;
-    return content.subarray(start, end);
-  };
-  const location = { directory: '', identity: 'store', durability: 'disk', bytes: content.length } as const;
-  t.is(laterEntry(location, { size: content.length, read }, 0, 9, 0), null);
-  t.is(checksummed, 0);
-});
 
 test('both journal files are opened at startup, because descriptors may run out later', async (t) => {
   const directory = await temporaryDirectory(t);

@@ -1,15 +1,9 @@
 /** Finds the entries of a damaged journal file, for salvage.ts, and corrects those in which one bit has flipped. */
 import { StoreError } from '../errors.ts';
+import { POLYNOMIAL } from './crc.ts';
 import { encodeEntry, HEADER_BYTES, type JournalLocation, type Tail } from './entry-format.ts';
-import {
-  type EntryAt,
-  endOfEntry,
-  type FileReader,
-  laterEntry,
-  reading,
-  remainsAt,
-  WINDOW_BYTES,
-} from './file-reader.ts';
+import { endOfEntry, type FileReader, reading, remainsAt, WINDOW_BYTES } from './file-reader.ts';
+import { type EntryAt, laterEntry } from './search.ts';
 
 /** `corrected`: the checksum matches after flipping one bit. `lost`: the bytes are whatever is in the place of one or more transactions. */
 export type EntryCondition = 'intact' | 'corrected' | 'lost';
@@ -54,9 +48,6 @@ function validEntries(location: JournalLocation, generation: number, file: FileR
   }
   return [...found.values()].sort((a, b) => a.number - b.number);
 }
-
-/** The reversed polynomial of CRC-32. */
-const POLYNOMIAL = 0xedb8_8320;
 
 /**
  * The content of the entry that fills `bytes`, if at most one bit of its content or checksum has flipped. Each bit changes a CRC by a

@@ -54,8 +54,12 @@ export function isHeaderOf(header: Buffer, generation: number, number: number): 
   return header.readUInt32BE(8) === generation && header.readUInt32BE(12) === number;
 }
 
-export function checksum({ identity }: JournalLocation, number: number, bytes: Buffer): number {
-  return crc32(bytes, number === 0 ? 0 : crc32(identity));
+export function seedOf({ identity }: JournalLocation, number: number): number {
+  return number === 0 ? 0 : crc32(identity);
+}
+
+export function checksum(location: JournalLocation, number: number, bytes: Buffer): number {
+  return crc32(bytes, seedOf(location, number));
 }
 
 export function damaged(

@@ -1,4 +1,4 @@
-/** Reads a journal file through a window, and finds the valid entries in it. */
+/** Reads a journal file through a window, and checks the entries in it. */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import {
   checksum,
@@ -53,40 +53,6 @@ function readAll(descriptor: number, bytes: Buffer, position: number): void {
     if (count === 0) throw new Error('it was truncated while it was being read');
     at += count;
   }
-}
-
-export interface EntryAt {
-  readonly number: number;
-  readonly at: number;
-}
-
-/** Searches from `start` for a valid entry with a sequence number above `number`. Null if there is none. */
-export function laterEntry(
-  location: JournalLocation,
-  file: FileReader,
-  start: number,
-  generation: number,
-  number: number,
-): EntryAt | null {
-  const pattern = Buffer.alloc(4);
-  pattern.writeUInt32BE(generation);
-  // Zeros make up most of a new file, and are slow to search.
-  const zeros = Buffer.alloc(PAGE_BYTES + pattern.length - 1);
-  for (let page = start + 8; page < file.size; page += PAGE_BYTES) {
-    // A pattern that starts in this page may end in the next.
-    const bytes = () => file.read(page, Math.min(file.size, page + zeros.length));
-    if (zeros.equals(bytes())) continue;
-    for (let hit = bytes().indexOf(pattern); hit >= 0; hit = bytes().indexOf(pattern, hit + 1)) {
-      const at = page + hit;
-      if (at + 8 > file.size) return null;
-      const found = file.read(at + 4, at + 8).readUInt32BE();
-      // Old rows can have the pattern by the thousand, and each checksum may cover megabytes.
-      const isPossible = found > number && found < file.size / HEADER_BYTES;
-      if (isPossible && endOfEntry(location, file, at - 8, generation, found) !== null)
-        return { number: found, at: at - 8 };
-    }
-  }
-  return null;
 }
 
 /** Null if the entry is missing or incomplete. */

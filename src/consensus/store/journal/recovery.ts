@@ -12,8 +12,9 @@ import {
   type JournalLocation,
   type Tail,
 } from './entry-format.ts';
-import { endOfEntry, type FileReader, laterEntry, reading, remainsAt } from './file-reader.ts';
+import { endOfEntry, type FileReader, reading, remainsAt } from './file-reader.ts';
 import { JOURNAL_BYTES } from './journal.ts';
+import { laterEntry } from './search.ts';
 
 export interface Generation extends Tail {
   /** The offset of each transaction's entry, in commit order. */
