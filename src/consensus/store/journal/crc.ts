@@ -1,5 +1,6 @@
 /** Arithmetic on CRC-32 values, which are polynomials with the lowest power in the highest bit. See `crc32_combine` in zlib. */
 
+/** The reversed polynomial of CRC-32. */
 export const POLYNOMIAL = 0xedb8_8320;
 
 function multiply(a: number, b: number): number {

@@ -1,6 +1,6 @@
 /**
  * Searches a journal file for a valid entry at an unknown offset. The leftovers of an older generation can resemble thousands of
- * headers, each of which claims megabytes. So their checksums are not computed one by one, but derived from one pass over the file.
+ * headers, each of which claims megabytes. So their checksums are not computed one by one, but derived from one pass per batch of them.
  */
 import { crc32 } from 'node:zlib';
 import { reseeded } from './crc.ts';
