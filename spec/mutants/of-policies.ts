@@ -159,7 +159,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     name: 'a period with a hold is sealed',
     breaks: 'Sealed periods, 1',
     file: 'counter/state/sealed.ts',
-    from: 'heldIn(holds, one.tag) === 0n &&',
+    from: '!refersTo(holds, one.tag) &&',
     to: '',
     test: ['counter/sealed.test.ts', 'runs with and without'],
   },

@@ -111,32 +111,49 @@ test('any command that decodes can be applied to any state that decodes, whateve
     round: Number.MAX_SAFE_INTEGER,
   };
   const times = fc.oneof(fc.nat(), fc.constant(NOW));
-  await fc.assert(
-    fc.property(
-      arbitrary.state,
-      arbitrary.command,
-      arbitrary.content,
-      times,
-      (state, command, content, now) => {
-        const [group] = state.holds?.groups ?? [];
-        // Random tags would never match.
-        const found =
-          content.type === 'hold' && group !== undefined
-            ? { ...content, group: group.tag, meters: state.meters.map(({ tag }) => tag) }
-            : content;
-        const get = (_: string, id: string) => ({
-          id,
-          expiresAt: Number.MAX_SAFE_INTEGER,
-          content: encodeContent(found),
-        });
-        const stored = { ...NO_ROWS, commitPoint: { ballot: highest, slot: 0 }, get };
-        const timely = command.type === 'ops' ? { ...command, time: now } : command;
-        const next = counterVote(highest, Number.MAX_SAFE_INTEGER, apply(state, timely, at(now, stored)));
-        t.notThrows(() => decodeState(encodedState(COUNTER_MACHINE, next)));
-      },
-    ),
-    { numRuns: 300 },
+  const property = fc.property(
+    arbitrary.state,
+    arbitrary.command,
+    arbitrary.content,
+    times,
+    (state, command, content, now) => {
+      const [group] = state.holds?.groups ?? [];
+      // Random tags would never match.
+      const found =
+        content.type === 'hold' && group !== undefined
+          ? { ...content, group: group.tag, meters: state.meters.map(({ tag }) => tag) }
+          : content;
+      const get = (_: string, id: string) => ({
+        id,
+        expiresAt: Number.MAX_SAFE_INTEGER,
+        content: encodeContent(found),
+      });
+      const stored = { ...NO_ROWS, commitPoint: { ballot: highest, slot: 0 }, get };
+      const timely = command.type === 'ops' ? { ...command, time: now } : command;
+      const next = counterVote(highest, Number.MAX_SAFE_INTEGER, apply(state, timely, at(now, stored)));
+      decodeState(encodedState(COUNTER_MACHINE, next));
+    },
   );
+  // An assertion inside the property would hide the seed of a failure.
+  await t.notThrowsAsync(async () => fc.assert(property, { numRuns: 300 }));
+});
+
+test('a period stays beside the holds that refer to it, even if an edited backup calls their share prepaid', (t) => {
+  const history = { periods: 30, status: 'ended' } as const;
+  const day = (daysAgo: number, tag: number) => {
+    const from = NOW - daysAgo * 86_400_000;
+    const times = { type: 'calendar', id: 'day/1/UTC', from, ends: from + 86_400_000 } as const;
+    return { ...times, used: 1n, count: 0n, overflow: 0n, tag, history, ledger: EMPTY_LEDGER };
+  };
+  const metered = [{ tag: 7, isPrepaid: true, amount: 1n }];
+  const groups = [{ tag: 1, ends: NOW + 60_000, count: 1, up: 1n, down: 0n, metered }];
+  const meters = [day(21, 0), day(20, 7), day(2, 0)];
+  const value = { total: 3n, exists: true, ttl: null, meters, holds: { generation: 0, groups } };
+  const restored = apply(zero, opsBatch(origin, 1, { type: 'restore', value, overwrite: true }), at(NOW));
+  const state = decodeState(encodedState(COUNTER_MACHINE, counterVote(ballot, 1, restored)));
+  t.deepEqual(state.holds, value.holds);
+  t.deepEqual(state.meters, meters.slice(1));
+  t.truthy(state.sealed);
 });
 
 test("a plan's history can't make a period unreadable, whatever its calendar is", (t) => {

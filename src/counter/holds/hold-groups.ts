@@ -68,6 +68,11 @@ export function prepaidIn(holds: Pick<Holds, 'groups'> | null, tag: number): big
   return holds === null || tag === 0 ? 0n : totalOf(holds.groups, { tag, isPrepaid: true });
 }
 
+/** Whether a group has any share in the meter with this tag. The holds can't be encoded without that meter. */
+export function refersTo(holds: Holds | null, tag: number): boolean {
+  return holds?.groups.some(({ metered }) => metered.some((one) => one.tag === tag)) ?? false;
+}
+
 function totalOf(groups: readonly HoldGroup[], share: Share): bigint {
   let total = 0n;
   for (const { metered } of groups)

@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { unlessMalformed } from '../entries/entry.ts';
-import { heldIn } from '../holds/hold-groups.ts';
+import { refersTo } from '../holds/hold-groups.ts';
 import { droppedAt, finalAt, forgottenAt, isClosedPeriod, type Meter } from '../limits/meters.ts';
 import { decodeValue, encodeMetadata, NOTHING, type Value } from '../value.ts';
 
@@ -75,7 +75,7 @@ export function sealOldPeriods(
 ): { readonly meters: readonly Meter[]; readonly sealed: InlinePeriods | undefined } {
   const ended = meters.filter(hasEnded);
   const { periods, encoded } = fitting(
-    ended.filter((one) => heldIn(holds, one.tag) === 0n && ended.findLast((later) => standsIn(later, one))),
+    ended.filter((one) => !refersTo(holds, one.tag) && ended.findLast((later) => standsIn(later, one))),
     maxBytes,
   );
   if (periods.length === 0) return { meters, sealed: undefined };
