@@ -15,6 +15,7 @@ import { dueAt, encodedState, entriesOf, readVote, withId } from '../../../src/c
 import { EMPTY_LEDGER } from '../../../src/counter/accounts/ledger.ts';
 import { encodeContent } from '../../../src/counter/entries/entry.ts';
 import { MAX_HOLD_GROUPS } from '../../../src/counter/holds/hold-groups.ts';
+import { UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
 import { withLongerHistory } from '../../../src/counter/limits/retention.ts';
 import { COUNTER_MACHINE, counterVote, decodeState } from '../../../src/counter/machine.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
@@ -154,6 +155,24 @@ test('a period stays beside the holds that refer to it, even if an edited backup
   t.deepEqual(state.holds, value.holds);
   t.deepEqual(state.meters, meters.slice(1));
   t.truthy(state.sealed);
+});
+
+test('a window without history gets no lines, even if the bounds of an edited hold bill it', (t) => {
+  const billing = { plan: 'pro', unit: 'day', history: 1, overage: 9n, lowBalance: 0n } as const;
+  const bounds = {
+    ...UNBOUNDED,
+    limits: [{ type: 'calendar', max: 2n, calendar: 'day/1/UTC', ends: [NOW + 1, NOW + 2] }],
+    terms: { isBlocked: false, hasMax: false, billing },
+  } as const;
+  for (const [amount, used] of [
+    [-5n, 0n],
+    [5n, 5n],
+  ] as const) {
+    const next = apply(zero, opsBatch(origin, 1, { ...int64Add(amount, 1), ...bounds }), at(NOW));
+    const { total, meters, account } = decodeState(encodeState(next));
+    t.deepEqual([total, meters[0]?.used ?? 0n, account], [amount, used, undefined]);
+    t.deepEqual(meters, next.meters);
+  }
 });
 
 test("a plan's history can't make a period unreadable, whatever its calendar is", (t) => {

@@ -8,7 +8,7 @@ import { MAX_LINES, REFUNDABLE_RUNS } from '../../base/limits.ts';
 import { type Change, changeOf } from '../entries/change.ts';
 import { held, heldIn, heldOnlyIn } from '../holds/hold-groups.ts';
 import { unitIn } from '../limits/calendar.ts';
-import { isClosed, type Limit, type Meter } from '../limits/meters.ts';
+import { charged, isClosed, type Limit, type Meter } from '../limits/meters.ts';
 import { keepsHistory, type Value } from '../value.ts';
 import {
   type Account,
@@ -78,7 +78,8 @@ function creditsSetAside({ meters, holds }: Value, period: Meter): bigint {
  * `creditsSetAside`. An addition can only raise it, because its admission may have left the holds nothing else.
  */
 export function admittedTo(period: Meter, allowance: bigint, billing: Billing, isHold: boolean): Meter {
-  const { ledger = EMPTY_LEDGER } = period;
+  const { history, ledger = EMPTY_LEDGER } = period;
+  if (history === undefined) return period;
   const overage =
     isHold || (ledger.overage ?? billing.overage) < billing.overage ? billing.overage : ledger.overage;
   const isSame = allowance === ledger.allowance && overage === ledger.overage;
@@ -168,6 +169,8 @@ export function booked(
   amount: bigint,
   { plan, allowance, time, mostOver }: Booking,
 ): { readonly period: Meter; readonly account: Account | undefined } {
+  // Only a hold from an edited backup can bill a window without history, which can't store lines.
+  if (period.history === undefined) return { period: charged(period, amount), account: value.account };
   const books = new Books(period, value.account);
   if (amount <= 0n) {
     let rest = -amount;
