@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { createSocket } from 'node:dgram';
 import { on, once } from 'node:events';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -22,17 +23,23 @@ const [FIRST_PORT, PORTS] = [11_000, 21_000];
 /** Concurrent test files have different PIDs, so they start far apart in the range. */
 let portsTried = process.pid * 211;
 
-/** Ports that were free a moment ago. */
+/**
+ * Ports that were free a moment ago. This process keeps the UDP port of the same number until it exits. Otherwise, another test file
+ * could take the port while its node is down, and answer in that node's place.
+ */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
     const port = FIRST_PORT + (portsTried++ % PORTS);
-    const server = createServer().listen(port, '127.0.0.1');
+    const claim = createSocket('udp4').unref();
     try {
+      await once(claim.bind(port, '127.0.0.1'), 'listening');
+      const server = createServer().listen(port, '127.0.0.1');
       await once(server, 'listening');
       ports.push(port);
       server.close();
     } catch (error) {
+      claim.close();
       if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
     }
   }
