@@ -86,7 +86,9 @@ async function stallingProxy(t: ExecutionContext, node: NodeProcess) {
   const { promise: stalled, resolve } = Promise.withResolvers<void>();
   let batches = 0;
   const server = createServer(async (request, response) => {
-    const body = await text(request);
+    // A client that is killed may leave its request unfinished.
+    const body = await text(request).catch(() => null);
+    if (body === null) return;
     const forwarded = {
       ...(body !== '' && { method: 'POST', body }),
       headers: { accept: `${request.headers.accept}` },
