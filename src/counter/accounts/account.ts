@@ -78,8 +78,7 @@ function creditsSetAside({ meters, holds }: Value, period: Meter): bigint {
  * `creditsSetAside`. An addition can only raise it, because its admission may have left the holds nothing else.
  */
 export function admittedTo(period: Meter, allowance: bigint, billing: Billing, isHold: boolean): Meter {
-  const { history, ledger = EMPTY_LEDGER } = period;
-  if (history === undefined) return period;
+  const { ledger = EMPTY_LEDGER } = period;
   const overage =
     isHold || (ledger.overage ?? billing.overage) < billing.overage ? billing.overage : ledger.overage;
   const isSame = allowance === ledger.allowance && overage === ledger.overage;
