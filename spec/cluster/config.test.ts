@@ -83,7 +83,7 @@ test.serial('a configuration that does not list the node is rejected and changes
 });
 
 slowTest('?nodes=all requires every node; without it, the read reports the unreachable ones', async (t) => {
-  // A read can ask the nodes anew after up to 2 s. With a shorter timeout, a live node could have no time left to respond.
+  // A read can query the nodes again after up to 2 s. With a shorter timeout, a live node could have no time left to respond.
   const cluster = await ProcessCluster.start(3, ['--read-timeout', '3s'], traceCheck());
   t.teardown(() => cluster.dispose());
   const [first, , third] = cluster.nodes;

@@ -139,7 +139,7 @@ test('any command that decodes can be applied to any state that decodes, whateve
   await t.notThrowsAsync(async () => fc.assert(property, { numRuns: 300 }));
 });
 
-test('a period stays beside the holds that refer to it, even if an edited backup calls their share prepaid', (t) => {
+test('a period with a hold is not sealed, even if an edited backup marks the hold as prepaid', (t) => {
   const history = { periods: 30, status: 'ended' } as const;
   const day = (daysAgo: number, tag: number) => {
     const from = NOW - daysAgo * 86_400_000;
