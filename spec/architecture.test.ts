@@ -19,7 +19,7 @@ const PARTS = [
   ...['consensus/register', 'consensus/paxos'],
   ...['base/security', 'base/overload', 'base/net', 'base/runtime', 'base/observe'],
   ...['base/assert', 'base/json', 'base/memoized', 'base/bytes', 'base/bigints', 'base/immutable'],
-  ...['base/error-codes', 'base/limits'],
+  ...['base/clock', 'base/error-codes', 'base/limits'],
   'clients',
 ];
 

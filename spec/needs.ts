@@ -43,7 +43,7 @@ export function unless(obstacle: string | null): Needs {
 
 export const LINUX: Needs = { Linux: process.platform === 'linux' };
 
-/** Returns a way to declare tests that have `needs`, as in `needing(programs('curl'), test.serial)(title, …)`. */
+/** Returns a way to declare tests that have `needs`, as in `needing(programs('curl'), test)(title, …)`. */
 export function needing<Declare extends (title: string, ...rest: never[]) => void>(
   needs: Needs,
   declare: Declare,
@@ -53,7 +53,7 @@ export function needing<Declare extends (title: string, ...rest: never[]) => voi
   const list = missing.join(', and ');
   const mustRun = isCi && !missing.some((name) => NOT_IN_CI.includes(name));
   return ((title: string) =>
-    (mustRun ? test.serial : test.serial.skip)(`${title} (needs ${list})`, (t) =>
+    (mustRun ? test : test.skip)(`${title} (needs ${list})`, (t) =>
       t.fail(`CI lacks ${list}. Provide it in .ci/run, or list it under NOT_IN_CI in spec/needs.ts.`),
     )) as Declare;
 }

@@ -46,7 +46,7 @@ func TestAGeneratedKeyIsShortLivedAndIsNotSentAfterItsDeadline(t *testing.T) {
 }
 
 func TestGeneratedKeysFitAShorterKeyRetention(t *testing.T) {
-	c, name := connect(t) // go.test.ts gives its nodes a retention of 10 minutes.
+	c, name := connect(t) // go.system.test.ts gives its nodes a retention of 10 minutes.
 	c.keyRetention.Store(int64(time.Hour))
 	equal(t, "1 10m0s", must(c.Add(background, name, 1, nil)).Value, time.Duration(c.keyRetention.Load()))
 }

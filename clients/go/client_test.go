@@ -1,6 +1,6 @@
 package quorate
 
-// These test what is specific to this client. spec/client/go.test.ts runs them against three nodes with
+// These test what is specific to this client. spec/client/go.system.test.ts runs them against three nodes with
 // examples/policies.yaml. The rules that all clients share are tested in spec/client/scenarios.
 
 import (

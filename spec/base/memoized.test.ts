@@ -37,7 +37,7 @@ test('a memoized decoder does exactly what the decoder does, whatever it has rea
         attempt(decode, bytes, offset),
       );
   });
-  await fc.assert(property, { seed: 1 });
+  await fc.assert(property);
 });
 
 test('recurring bytes are decoded once, until eight other values have displaced them', (t) => {

@@ -7,7 +7,7 @@ function setVariables(variables: Readonly<Record<string, string>>): void {
   Object.assign(process.env, variables);
 }
 
-test.serial('QUORATE_NODES has the same forms as for the command', (t) => {
+test('QUORATE_NODES has the same forms as for the command', (t) => {
   setVariables({ QUORATE_NODES: 'db1, db2:7778,::1,[::1]:80,https://db3\r' });
   t.deepEqual(connectionFromEnvironment().nodes, [
     'http://db1:7777',
@@ -20,7 +20,7 @@ test.serial('QUORATE_NODES has the same forms as for the command', (t) => {
   t.deepEqual(connectionFromEnvironment().nodes, ['https://db1:7777']);
 });
 
-test.serial('only a client without nodes uses the nodes and the token in the environment', async (t) => {
+test('only a client without nodes uses the nodes and the token in the environment', async (t) => {
   setVariables({ QUORATE_NODES: 'db1', QUORATE_TOKEN: 'quorate_a' });
   const requests: unknown[] = [];
   const fetcher: typeof fetch = async (url, init) => {
@@ -35,7 +35,7 @@ test.serial('only a client without nodes uses the nodes and the token in the env
   ]);
 });
 
-test.serial('QUORATE_NODE and QUORATE_URL are refused with the right name', (t) => {
+test('QUORATE_NODE and QUORATE_URL are refused with the right name', (t) => {
   for (const name of ['QUORATE_URL', 'QUORATE_NODE']) {
     setVariables({ [name]: 'db1' });
     t.throws(() => new Quorate(), { message: `${name} is not a setting. Rename it to QUORATE_NODES` });

@@ -108,7 +108,7 @@ test('withHold returns the result, and commits the reported amount or else the w
   );
 });
 
-test.serial('a report that comes too late to be committed is logged', async (t) => {
+test('a report that comes too late to be committed is logged', async (t) => {
   const { quorate, usage } = await start(t);
   const [lines, { error }] = [[] as string[], console];
   console.error = (line) => lines.push(line);

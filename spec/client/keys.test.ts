@@ -167,7 +167,7 @@ test('a write to a counter that is too large for keys throws NotCounted', async 
   t.is(sent.length, 1);
 });
 
-test.serial('a sequence switches to a new UUID after 20 minutes, or when the clock is set back', (t) => {
+test('a sequence switches to a new UUID after 20 minutes, or when the clock is set back', (t) => {
   mock.timers.enable({ apis: ['Date'], now: 10 * HOUR });
   t.teardown(() => mock.timers.reset());
   const keys = new Keys();

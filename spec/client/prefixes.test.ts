@@ -1,4 +1,4 @@
-/** How the JavaScript client joins the pages of `sum`, `rank` and `deletePrefix`. spec/app/cli/prefixes.test.ts uses real nodes. */
+/** How the JavaScript client joins the pages of `sum`, `rank` and `deletePrefix`. spec/app/cli/prefixes.system.test.ts uses real nodes. */
 import test from 'ava';
 import { NotCounted, QuorateError, Unknown } from '../../clients/js/src/quorate.ts';
 import { scripted } from './scripted.ts';

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate, QuorateError } from '../../clients/js/src/quorate.ts';
-import { slowTest } from '../extent.ts';
+import { fullTest } from '../extent.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
@@ -55,7 +55,7 @@ test('a read fails over to another node, but fails immediately on a permanent er
   });
 });
 
-slowTest('the numbers of reads in flight and of pending reads are limited', async (t) => {
+fullTest('the numbers of reads in flight and of pending reads are limited', async (t) => {
   let [inFlight, peak] = [0, 0];
   const quorate = await clientOf(t, ({ method }, response) => {
     if (method === 'POST') return response.writeHead(404).end();

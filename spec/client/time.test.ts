@@ -38,7 +38,7 @@ import {
 import type { Reply } from '../../clients/js/src/reply.ts';
 import { Settlements } from '../../clients/js/src/settlements.ts';
 import { Write } from '../../clients/js/src/write.ts';
-import { slowTest } from '../extent.ts';
+import { fullTest } from '../extent.ts';
 import {
   counted,
   failed,
@@ -87,7 +87,7 @@ function withoutJitter(t: ExecutionContext): void {
 
 const hostOf = ({ url }: { readonly url: string }) => new URL(url).host;
 
-test.serial('a write that gets no response times out with Unknown, and the next supersedes it', async (t) => {
+test('a write that gets no response times out with Unknown, and the next supersedes it', async (t) => {
   const responses = { now: silent };
   const { quorate, sent } = scripted((one) => responses.now(one), { timeout: 2_000 });
   const from = now;
@@ -102,7 +102,7 @@ test.serial('a write that gets no response times out with Unknown, and the next 
   t.deepEqual([sent.at(-1)?.id, sent.at(-1)?.number], [sent[0]?.id, 2]);
 });
 
-test.serial('a write that every node rejects throws NotCounted, and its key is reused', async (t) => {
+test('a write that every node rejects throws NotCounted, and its key is reused', async (t) => {
   const responses = { now: rejected };
   const { quorate, sent } = scripted((one) => responses.now(one));
   await t.throwsAsync(later(quorate.add('seats', 2)), {
@@ -119,13 +119,13 @@ for (const [what, first] of [
   ['times out', silent],
   ['is disconnected', failed('ECONNRESET')],
 ] as const) {
-  test.serial(`a write is Unknown if one attempt ${what}, even if all others are rejected`, async (t) => {
+  test(`a write is Unknown if one attempt ${what}, even if all others are rejected`, async (t) => {
     const { quorate, sent } = scripted((one) => (sent.length === 1 ? first : rejected)(one));
     await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: Unknown });
   });
 }
 
-test.serial('a key that is rejected on the first attempt does not make the outcome unknown', async (t) => {
+test('a key that is rejected on the first attempt does not make the outcome unknown', async (t) => {
   const tooOld = () =>
     Response.json(
       { time: new Date().toISOString() },
@@ -136,60 +136,54 @@ test.serial('a key that is rejected on the first attempt does not make the outco
   t.is(new Set(sent.map(({ id }) => id)).size, 2);
 });
 
-test.serial('a slow cluster gets more time with each round', async (t) => {
+test('a slow cluster gets more time with each round', async (t) => {
   const slow: Responder = (one) => new Promise((resolve) => setTimeout(() => resolve(counted(one)), 800));
   const { quorate, sent } = scripted(slow);
   await later(quorate.add('seats', 2));
   t.is(sent.length, 4);
 });
 
-test.serial(
-  "time during which the client's event loop was blocked doesn't count against a node",
-  async (t) => {
-    const { quorate, sent } = scripted(async (one) => {
-      pass(600);
-      await new Promise((resolve) => setTimeout(resolve, 100));
-      return counted(one);
-    });
-    await later(quorate.add('seats', 2));
-    t.is(sent.length, 1);
-  },
-);
+test("time during which the client's event loop was blocked doesn't count against a node", async (t) => {
+  const { quorate, sent } = scripted(async (one) => {
+    pass(600);
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    return counted(one);
+  });
+  await later(quorate.add('seats', 2));
+  t.is(sent.length, 1);
+});
 
-test.serial('a write throws NotCounted if no connection could be made', async (t) => {
+test('a write throws NotCounted if no connection could be made', async (t) => {
   const { quorate } = scripted(failed('ECONNREFUSED'));
   const message = /^the write was not applied: http:.* could not be reached: ECONNREFUSED/;
   await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: NotCounted, message });
 });
 
-test.serial(
-  'an unresponsive node costs one attempt, is then avoided, and is later probed by a single request',
-  async (t) => {
-    const silentHosts = new Set<string>();
-    const { quorate, sent } = scripted((one) => (silentHosts.has(hostOf(one)) ? silent : counted)(one));
-    await later(quorate.add('seats'));
-    const [preferred] = sent.map(hostOf);
-    silentHosts.add(preferred ?? '');
-    const from = now;
-    await later(quorate.add('seats'));
-    t.true(now - from >= 500 && now - from < 520, `${now - from}`);
-    const asked = async () => {
-      const before = sent.length;
-      await later(Promise.all([1, 2, 3, 4].map((max) => quorate.add('seats', 1, { max }))));
-      return sent.slice(before).filter((one) => hostOf(one) === preferred).length;
-    };
-    t.is(await asked(), 0);
-    now += 2_000;
-    t.is(await asked(), 1);
-    t.is(await asked(), 0);
-    silentHosts.clear();
-    now += 2_000;
-    t.is(await asked(), 1);
-    t.is(await asked(), 4);
-  },
-);
+test('an unresponsive node costs one attempt, is then avoided, and is later probed by a single request', async (t) => {
+  const silentHosts = new Set<string>();
+  const { quorate, sent } = scripted((one) => (silentHosts.has(hostOf(one)) ? silent : counted)(one));
+  await later(quorate.add('seats'));
+  const [preferred] = sent.map(hostOf);
+  silentHosts.add(preferred ?? '');
+  const from = now;
+  await later(quorate.add('seats'));
+  t.true(now - from >= 500 && now - from < 520, `${now - from}`);
+  const asked = async () => {
+    const before = sent.length;
+    await later(Promise.all([1, 2, 3, 4].map((max) => quorate.add('seats', 1, { max }))));
+    return sent.slice(before).filter((one) => hostOf(one) === preferred).length;
+  };
+  t.is(await asked(), 0);
+  now += 2_000;
+  t.is(await asked(), 1);
+  t.is(await asked(), 0);
+  silentHosts.clear();
+  now += 2_000;
+  t.is(await asked(), 1);
+  t.is(await asked(), 4);
+});
 
-test.serial('a write that was never sent throws NotCounted', async (t) => {
+test('a write that was never sent throws NotCounted', async (t) => {
   const { quorate, sent } = scripted(silent);
   const calls = Array.from({ length: 128 }, () => quorate.add('seats', 1, { max: 100 }));
   pass(20);
@@ -201,7 +195,7 @@ test.serial('a write that was never sent throws NotCounted', async (t) => {
   t.is(new Set(sent.map(({ id }) => id)).size, 128);
 });
 
-test.serial('a call that times out before the request is sent is left out of the sum', async (t) => {
+test('a call that times out before the request is sent is left out of the sum', async (t) => {
   const write = new Write(
     { name: 'a', method: 'POST', path: '/', headers: {}, key: null, mayRepeat: false },
     20,
@@ -215,23 +209,20 @@ test.serial('a call that times out before the request is sent is left out of the
 });
 
 for (const end of ['succeeded', 'failed'] as const)
-  test.serial(
-    `a call that times out frees its place only once, even after its request has ${end}`,
-    async (t) => {
-      const pending = { calls: 0, succeededAt: 0 };
-      const write = new Write(
-        { name: 'a', method: 'POST', path: '/', headers: {}, key: null, mayRepeat: false },
-        20,
-        pending,
-      );
-      const call = write.join(5n);
-      write.seal();
-      t.is(pending.calls, 1);
-      await t.throwsAsync(later(call));
-      write[end]({} as Reply & Error);
-      t.is(pending.calls, 0);
-    },
-  );
+  test(`a call that times out frees its place only once, even after its request has ${end}`, async (t) => {
+    const pending = { calls: 0, succeededAt: 0 };
+    const write = new Write(
+      { name: 'a', method: 'POST', path: '/', headers: {}, key: null, mayRepeat: false },
+      20,
+      pending,
+    );
+    const call = write.join(5n);
+    write.seal();
+    t.is(pending.calls, 1);
+    await t.throwsAsync(later(call));
+    write[end]({} as Reply & Error);
+    t.is(pending.calls, 0);
+  });
 
 /** Adds 1, 10 and 100 during an outage. The last two share a request, and only the last call outlasts the outage. */
 async function acrossOutage(during: Responder, key?: null) {
@@ -250,7 +241,7 @@ async function acrossOutage(during: Responder, key?: null) {
   return { outcomes: await later(Promise.all(calls)), counted: sent.at(-1)?.body };
 }
 
-test.serial('a call that throws NotCounted is left out of the later attempts of its sum', async (t) => {
+test('a call that throws NotCounted is left out of the later attempts of its sum', async (t) => {
   for (const key of [undefined, null])
     t.deepEqual(await acrossOutage(rejected, key), {
       outcomes: ['NotCounted', 'NotCounted', 100n],
@@ -258,17 +249,14 @@ test.serial('a call that throws NotCounted is left out of the later attempts of 
     });
 });
 
-test.serial(
-  'a sum that may have been applied stays the same, and a call that leaves it throws Unknown',
-  async (t) => {
-    t.deepEqual(await acrossOutage(failed('ECONNRESET')), {
-      outcomes: ['Unknown', 'Unknown', 110n],
-      counted: '110',
-    });
-  },
-);
+test('a sum that may have been applied stays the same, and a call that leaves it throws Unknown', async (t) => {
+  t.deepEqual(await acrossOutage(failed('ECONNRESET')), {
+    outcomes: ['Unknown', 'Unknown', 110n],
+    counted: '110',
+  });
+});
 
-test.serial('all requests of a call share its timeout', async (t) => {
+test('all requests of a call share its timeout', async (t) => {
   const slowly =
     (code: string): Responder =>
     (one) =>
@@ -284,28 +272,25 @@ test.serial('all requests of a call share its timeout', async (t) => {
   t.true(now - from < 1_000);
 });
 
-test.serial('a read that gets no response times out with no-response', async (t) => {
+test('a read that gets no response times out with no-response', async (t) => {
   const { quorate } = scripted(silent, { timeout: 1_000 });
   const message = /^no node responded within 1000 ms: http:.* did not respond within/;
   await t.throwsAsync(later(quorate.value('seats')), { code: 'no-response', message });
 });
 
-test.serial(
-  "an outage doesn't make a write with a caller's key look rejected, since it may be a retry",
-  async (t) => {
-    const { quorate } = scripted(rejected);
-    const counters = [{ name: 'seats', amount: 1 }];
-    for (const call of [
-      () => quorate.add('seats', 1, { key: 'k' }),
-      () => quorate.addAll(counters, { key: 'k' }),
-      () => quorate.commit({ name: 'seats', id: 'k' }),
-    ])
-      t.like(await t.throwsAsync(later<unknown>(call())), { name: 'Unknown', key: 'k' });
-    await t.throwsAsync(later(quorate.addAll(counters)), { instanceOf: NotCounted });
-  },
-);
+test("an outage doesn't make a write with a caller's key look rejected, since it may be a retry", async (t) => {
+  const { quorate } = scripted(rejected);
+  const counters = [{ name: 'seats', amount: 1 }];
+  for (const call of [
+    () => quorate.add('seats', 1, { key: 'k' }),
+    () => quorate.addAll(counters, { key: 'k' }),
+    () => quorate.commit({ name: 'seats', id: 'k' }),
+  ])
+    t.like(await t.throwsAsync(later<unknown>(call())), { name: 'Unknown', key: 'k' });
+  await t.throwsAsync(later(quorate.addAll(counters)), { instanceOf: NotCounted });
+});
 
-test.serial('a write without a key waits for a slow node, while later ones go to another', async (t) => {
+test('a write without a key waits for a slow node, while later ones go to another', async (t) => {
   const slow: Responder = (one) => new Promise((resolve) => setTimeout(() => resolve(counted(one)), 4_000));
   const { quorate, sent } = scripted((one) => (sent.length === 1 ? slow : counted)(one));
   const hit = () => quorate.add('seats', 1, { window: '1m', key: null });
@@ -318,7 +303,7 @@ test.serial('a write without a key waits for a slow node, while later ones go to
   t.deepEqual([sent.length, new Set(sent.map(hostOf)).size], [2, 2]);
 });
 
-test.serial('a write without a key is never the one that probes a node that has failed', async (t) => {
+test('a write without a key is never the one that probes a node that has failed', async (t) => {
   let isDown = true;
   const { quorate, sent } = scripted((one) =>
     (isDown && hostOf(one) === hostOf(sent[0] ?? one) ? silent : counted)(one),
@@ -345,103 +330,84 @@ const held: Responder = () =>
 
 const isExtension = ({ url }: { readonly url: string }) => url.includes('/extend');
 
-test.serial(
-  'withHold extends its hold three times per TTL, and stops when the function returns',
-  async (t) => {
-    const { quorate, sent } = scripted(held);
-    const wait = () => new Promise((resolve) => setTimeout(resolve, 1_300));
-    const work = quorate.withHold('jobs', 5, { ttl: '1200ms' }, ({ signal }) => wait().then(() => signal));
-    const signal = await later(work);
-    await later(wait());
-    t.deepEqual(
-      sent.slice(1).map(({ url }) => url.split('/').at(-1)),
-      [...Array(3).fill('extend?ttl=1200ms'), 'commit?force'],
+test('withHold extends its hold three times per TTL, and stops when the function returns', async (t) => {
+  const { quorate, sent } = scripted(held);
+  const wait = () => new Promise((resolve) => setTimeout(resolve, 1_300));
+  const work = quorate.withHold('jobs', 5, { ttl: '1200ms' }, ({ signal }) => wait().then(() => signal));
+  const signal = await later(work);
+  await later(wait());
+  t.deepEqual(
+    sent.slice(1).map(({ url }) => url.split('/').at(-1)),
+    [...Array(3).fill('extend?ttl=1200ms'), 'commit?force'],
+  );
+  t.false(signal.aborted);
+});
+
+test('the signal of withHold aborts when the TTL has passed since the last successful extension', async (t) => {
+  const { quorate, sent } = scripted((one) => (isExtension(one) && sent.length > 2 ? silent : held)(one));
+  const from = now;
+  const aborted = ({ signal }: { readonly signal: AbortSignal }) =>
+    new Promise<number>((resolve) => signal.addEventListener('abort', () => resolve(now - from)));
+  t.is(await later(quorate.withHold('jobs', 5, { ttl: 1_200 }, aborted)), 400 + 1_200);
+});
+
+test('the signal of withHold aborts as soon as an extension finds that the hold has ended', async (t) => {
+  const voided: Responder = () =>
+    Response.json({ holdStatus: 'voided' }, { status: 409, headers: { 'Quorate-Error': 'hold-ended' } });
+  const { quorate } = scripted((one) => (isExtension(one) ? voided : held)(one));
+  const from = now;
+  const work = quorate.withHold(
+    'jobs',
+    5,
+    { ttl: 1_200 },
+    ({ signal }) => new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason))),
+  );
+  t.like(await t.throwsAsync(later(work), { instanceOf: HoldEnded }), { status: 'voided' });
+  t.is(now - from, 400);
+});
+
+test('a lone call is sent without a timer, and others wait only briefly behind a frozen node', async (t) => {
+  const { quorate, sizes } = scripted(silent, { nodes: ['http://a'], timeout: 400 });
+  const calls: Promise<unknown>[] = [];
+  for (const name of 'abcde') {
+    calls.push(t.throwsAsync(quorate.add(name), { instanceOf: Unknown }));
+    await new Promise(setImmediate);
+  }
+  t.deepEqual(sizes, [1, 1]);
+  pass(20);
+  t.deepEqual(sizes, [1, 1, 3]);
+  await later(Promise.all(calls));
+});
+
+test('a call that times out while it waits for a batch throws NotCounted, and is never sent', async (t) => {
+  const { quorate, sent } = scripted(silent, { nodes: ['http://a'], timeout: 400 });
+  const calls = Array.from({ length: 600 }, (_, at) => quorate.add(`c${at}`).catch(({ name }) => name));
+  t.deepEqual(await later(Promise.all(calls)), [
+    ...Array(512).fill('Unknown'),
+    ...Array(88).fill('NotCounted'),
+  ]);
+  await later(new Promise((resolve) => setTimeout(resolve, 100)));
+  t.is(sent.length, 512);
+});
+
+test('calls go alone to a node without batches, even without a key, until it is tried again', async (t) => {
+  const paths: string[] = [];
+  const fetch = async (url: unknown) => {
+    paths.push(new URL(String(url)).pathname);
+    return (paths.at(-1) === '/counters/batch' ? problem(404, 'not-found', 'not-counted') : counted)(
+      {} as Sent,
     );
-    t.false(signal.aborted);
-  },
-);
-
-test.serial(
-  'the signal of withHold aborts when the TTL has passed since the last successful extension',
-  async (t) => {
-    const { quorate, sent } = scripted((one) => (isExtension(one) && sent.length > 2 ? silent : held)(one));
-    const from = now;
-    const aborted = ({ signal }: { readonly signal: AbortSignal }) =>
-      new Promise<number>((resolve) => signal.addEventListener('abort', () => resolve(now - from)));
-    t.is(await later(quorate.withHold('jobs', 5, { ttl: 1_200 }, aborted)), 400 + 1_200);
-  },
-);
-
-test.serial(
-  'the signal of withHold aborts as soon as an extension finds that the hold has ended',
-  async (t) => {
-    const voided: Responder = () =>
-      Response.json({ holdStatus: 'voided' }, { status: 409, headers: { 'Quorate-Error': 'hold-ended' } });
-    const { quorate } = scripted((one) => (isExtension(one) ? voided : held)(one));
-    const from = now;
-    const work = quorate.withHold(
-      'jobs',
-      5,
-      { ttl: 1_200 },
-      ({ signal }) =>
-        new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason))),
-    );
-    t.like(await t.throwsAsync(later(work), { instanceOf: HoldEnded }), { status: 'voided' });
-    t.is(now - from, 400);
-  },
-);
-
-test.serial(
-  'a lone call is sent without a timer, and others wait only briefly behind a frozen node',
-  async (t) => {
-    const { quorate, sizes } = scripted(silent, { nodes: ['http://a'], timeout: 400 });
-    const calls: Promise<unknown>[] = [];
-    for (const name of 'abcde') {
-      calls.push(t.throwsAsync(quorate.add(name), { instanceOf: Unknown }));
-      await new Promise(setImmediate);
-    }
-    t.deepEqual(sizes, [1, 1]);
-    pass(20);
-    t.deepEqual(sizes, [1, 1, 3]);
-    await later(Promise.all(calls));
-  },
-);
-
-test.serial(
-  'a call that times out while it waits for a batch throws NotCounted, and is never sent',
-  async (t) => {
-    const { quorate, sent } = scripted(silent, { nodes: ['http://a'], timeout: 400 });
-    const calls = Array.from({ length: 600 }, (_, at) => quorate.add(`c${at}`).catch(({ name }) => name));
-    t.deepEqual(await later(Promise.all(calls)), [
-      ...Array(512).fill('Unknown'),
-      ...Array(88).fill('NotCounted'),
-    ]);
-    await later(new Promise((resolve) => setTimeout(resolve, 100)));
-    t.is(sent.length, 512);
-  },
-);
-
-test.serial(
-  'calls go alone to a node without batches, even without a key, until it is tried again',
-  async (t) => {
-    const paths: string[] = [];
-    const fetch = async (url: unknown) => {
-      paths.push(new URL(String(url)).pathname);
-      return (paths.at(-1) === '/counters/batch' ? problem(404, 'not-found', 'not-counted') : counted)(
-        {} as Sent,
-      );
-    };
-    const quorate = new Quorate({ nodes: ['http://a'], fetch });
-    const pathsOfTwo = async () => {
-      await later(Promise.all([quorate.add('a', 1, { key: null }), quorate.add('b')]));
-      return paths.splice(0).sort();
-    };
-    t.deepEqual(await pathsOfTwo(), ['/counter/a', '/counter/b', '/counters/batch']);
-    t.deepEqual(await pathsOfTwo(), ['/counter/a', '/counter/b']);
-    pass(5_000);
-    t.true((await pathsOfTwo()).includes('/counters/batch'));
-  },
-);
+  };
+  const quorate = new Quorate({ nodes: ['http://a'], fetch });
+  const pathsOfTwo = async () => {
+    await later(Promise.all([quorate.add('a', 1, { key: null }), quorate.add('b')]));
+    return paths.splice(0).sort();
+  };
+  t.deepEqual(await pathsOfTwo(), ['/counter/a', '/counter/b', '/counters/batch']);
+  t.deepEqual(await pathsOfTwo(), ['/counter/a', '/counter/b']);
+  pass(5_000);
+  t.true((await pathsOfTwo()).includes('/counters/batch'));
+});
 
 const CALLS = 200;
 const burst = (call: (name: string) => Promise<unknown>) =>
@@ -456,7 +422,7 @@ for (const [kind, call, error] of [
   ["writes with the caller's key", (quorate, name) => quorate.add(name, 1, { key: 'own' }), 'Unknown'],
   ['reads', (quorate, name) => quorate.get(name), 'QuorateError'],
 ] as const satisfies [string, (quorate: Quorate, name: string) => unknown, string][])
-  test.serial(`retries of ${kind} add at most a tenth while all nodes are overloaded`, async (t) => {
+  test(`retries of ${kind} add at most a tenth while all nodes are overloaded`, async (t) => {
     const responses = { now: overloaded };
     const { quorate, sent } = scripted((one) => responses.now(one), { timeout: 3_000 });
     t.deepEqual(endings(await burst((name) => call(quorate, name))), [error]);
@@ -467,7 +433,7 @@ for (const [kind, call, error] of [
     t.is(now, from);
   });
 
-test.serial('calls move from an overloaded node to the others before its Retry-After', async (t) => {
+test('calls move from an overloaded node to the others before its Retry-After', async (t) => {
   const { quorate, sent } = scripted((one) => (hostOf(one) === 'a' ? overloaded : counted)(one));
   const from = now;
   t.deepEqual(endings(await burst((name) => quorate.add(name, 1))), ['ok']);
@@ -477,7 +443,7 @@ test.serial('calls move from an overloaded node to the others before its Retry-A
   t.false(sent.map(hostOf).includes('a'));
 });
 
-test.serial('calls that were shed succeed once a brief overload is over', async (t) => {
+test('calls that were shed succeed once a brief overload is over', async (t) => {
   const until = now + 300;
   const { quorate } = scripted((one) => (now < until ? overloaded : counted)(one));
   t.deepEqual(endings(await burst((name) => quorate.add(name, 1))), ['ok']);
@@ -492,7 +458,7 @@ for (const [kind, call] of [
   ['plan change', (quorate) => quorate.setPlan('seats', { plan: 'pro' })],
   ['cleared plan', (quorate) => quorate.clearPlan('seats')],
 ] as const satisfies [string, (quorate: Quorate) => Promise<unknown>][])
-  test.serial(`a ${kind} does not wait for the adds that nodes are shedding`, async (t) => {
+  test(`a ${kind} does not wait for the adds that nodes are shedding`, async (t) => {
     const isAdd = ({ url }: Sent) => url.includes('?max');
     const invalid = problem(400, 'bad-request', 'not-counted');
     const { quorate } = scripted((one) => (isAdd(one) ? overloaded : invalid)(one), { timeout: 200 });
@@ -534,7 +500,7 @@ function withCapacity(perSecond: number, shedAfterMs: number): Responder {
   };
 }
 
-test.serial('at three times the capacity, the excess stays in the client', async (t) => {
+test('at three times the capacity, the excess stays in the client', async (t) => {
   withoutJitter(t);
   const { quorate } = scripted(withCapacity(200, 250), { timeout: 2_000 });
   await offer(quorate, 600, 4);
@@ -543,13 +509,13 @@ test.serial('at three times the capacity, the excess stays in the client', async
   t.like(await offer(quorate, 100, 1), { ok: 100 });
 });
 
-test.serial('a slow disk does not lower the concurrency', async (t) => {
+test('a slow disk does not lower the concurrency', async (t) => {
   const { quorate } = scripted((one) => sleep(600).then(() => counted(one)), { timeout: 1_000 });
   for (const _ of [1, 2])
     t.deepEqual(endings(await burst((name) => quorate.add(name, 1, { key: null }))), ['ok']);
 });
 
-test.serial('a small share of shed calls does not lower the concurrency', async (t) => {
+test('a small share of shed calls does not lower the concurrency', async (t) => {
   withoutJitter(t);
   const respond: Responder = (one) => (/[05]0$/.test(one.url) ? overloaded : slowly)(one);
   const { quorate } = scripted(respond, { nodes: ['http://a'], timeout: 200 });
@@ -565,13 +531,13 @@ async function congested(after: Responder, options: Partial<QuorateOptions> = {}
   return client;
 }
 
-test.serial('the concurrency limit of an idle client expires', async (t) => {
+test('the concurrency limit of an idle client expires', async (t) => {
   const { quorate } = await congested(slowly, { timeout: 200 });
   pass(CONGESTION.ms);
   await t.notThrowsAsync(later(addToMany(quorate, 500)));
 });
 
-test.serial('a read that waits for the concurrency limit keeps to its timeout', async (t) => {
+test('a read that waits for the concurrency limit keeps to its timeout', async (t) => {
   const respond: Responder = (one) => sleep(400).then(() => (one.method === 'GET' ? rejected : counted)(one));
   const { quorate } = await congested(respond, { timeout: 1_000 });
   const from = now;
@@ -587,7 +553,7 @@ test.serial('a read that waits for the concurrency limit keeps to its timeout', 
 const addToMany = (quorate: Quorate, length: number) =>
   Promise.all(Array.from({ length }, (_, at) => quorate.add(`counter-${at}`)));
 
-test.serial('the backlog of the only overloaded node moves to the others', async (t) => {
+test('the backlog of the only overloaded node moves to the others', async (t) => {
   withoutJitter(t);
   const respond: Responder = (one) =>
     hostOf(one) === 'a' ? sleep(50).then(() => overloaded(one)) : slowly(one);
@@ -601,7 +567,7 @@ test.serial('the backlog of the only overloaded node moves to the others', async
   t.true(failures.length <= shed.length && shed.length < 1_000, `${failures.length} of ${shed.length}`);
 });
 
-test.serial('a backlog that has moved to a frozen node does not fail over to that node', async (t) => {
+test('a backlog that has moved to a frozen node does not fail over to that node', async (t) => {
   withoutJitter(t);
   const responders: Record<string, Responder> = {
     a: (one) => sleep(50).then(() => overloaded(one)),
@@ -614,7 +580,7 @@ test.serial('a backlog that has moved to a frozen node does not fail over to tha
   t.is(sent.filter((one) => hostOf(one) === 'b').length, MAX_ATTEMPTS_IN_FLIGHT);
 });
 
-test.serial('a node with a full disk does not attract the backlog of the others', async (t) => {
+test('a node with a full disk does not attract the backlog of the others', async (t) => {
   withoutJitter(t);
   const full: Responder = (one) => sleep(5).then(() => problem(503, 'disk-full', 'not-counted')(one));
   const nodes = ['http://a', 'http://b', 'http://c'];
@@ -625,7 +591,7 @@ test.serial('a node with a full disk does not attract the backlog of the others'
   t.is(urls.length, new Set(urls).size);
 });
 
-test.serial('overloaded counters do not lower the concurrency of the others', async (t) => {
+test('overloaded counters do not lower the concurrency of the others', async (t) => {
   const hot: Responder = async (one) => {
     const response = await overloaded(one);
     response.headers.set('Counter-Overloaded', 'true');
@@ -639,7 +605,7 @@ test.serial('overloaded counters do not lower the concurrency of the others', as
   await t.notThrowsAsync(later(addToMany(quorate, 500)));
 });
 
-test.serial('a batch that a node leaves unanswered moves to the next nodes in batches', async (t) => {
+test('a batch that a node leaves unanswered moves to the next nodes in batches', async (t) => {
   const { quorate, sizes } = scripted((one) => (hostOf(one) === 'a' ? silent : slowly)(one));
   await later(addToMany(quorate, 300));
   t.true(sizes.length <= 10, `each request takes a connection: ${sizes}`);
@@ -650,13 +616,13 @@ for (const [length, timeout, batches] of [
   [SMALL_BATCH + 1, 5_000, 2],
   [SMALL_BATCH + 1, 1_000, 1],
 ] as const)
-  test.serial(`${length} calls with ${timeout} ms go alone if their batches stay unanswered`, async (t) => {
+  test(`${length} calls with ${timeout} ms go alone if their batches stay unanswered`, async (t) => {
     const { quorate, sizes } = scripted((one) => (sizes.at(-1) === 1 ? counted : silent)(one), { timeout });
     await later(Promise.all(Array.from({ length }, () => quorate.add('seats', 1, { max: 99 }))));
     t.deepEqual(sizes, [...Array(batches).fill(length), ...Array(length).fill(1)]);
   });
 
-test.serial('one timeout does not disturb the backlog of a node that answers other requests', async (t) => {
+test('one timeout does not disturb the backlog of a node that answers other requests', async (t) => {
   const { quorate, sent } = scripted((one) => (one.url.includes('stuck') ? silent : slowly)(one), {
     nodes: ['http://a'],
     timeout: 2_000,
@@ -668,23 +634,20 @@ test.serial('one timeout does not disturb the backlog of a node that answers oth
   t.true(sent.slice(1).every(({ url }, at) => url.endsWith(`/${at}`)));
 });
 
-test.serial(
-  'a node that hangs soon after it has answered another request gets no more of its backlog',
-  async (t) => {
-    const { quorate, sent } = scripted((one) => (one.url.includes('quick') ? counted : silent)(one), {
-      nodes: ['http://a'],
-      timeout: 580,
-    });
-    const add = (name: string) => quorate.add(name, 1, { key: null }).catch(() => {});
-    const addAll = (length: number) => Array.from({ length }, (_, at) => add(`${length}-${at}`));
-    const first = addAll(MAX_ATTEMPTS_IN_FLIGHT / 2);
-    await later(sleep(1).then(() => add('quick')));
-    await later(Promise.all([...first, ...addAll(2_000)]));
-    t.is(sent.length, 1 + MAX_ATTEMPTS_IN_FLIGHT);
-  },
-);
+test('a node that hangs soon after it has answered another request gets no more of its backlog', async (t) => {
+  const { quorate, sent } = scripted((one) => (one.url.includes('quick') ? counted : silent)(one), {
+    nodes: ['http://a'],
+    timeout: 580,
+  });
+  const add = (name: string) => quorate.add(name, 1, { key: null }).catch(() => {});
+  const addAll = (length: number) => Array.from({ length }, (_, at) => add(`${length}-${at}`));
+  const first = addAll(MAX_ATTEMPTS_IN_FLIGHT / 2);
+  await later(sleep(1).then(() => add('quick')));
+  await later(Promise.all([...first, ...addAll(2_000)]));
+  t.is(sent.length, 1 + MAX_ATTEMPTS_IN_FLIGHT);
+});
 
-test.serial('a stuck counter leaves connections for the other requests that travel alone', async (t) => {
+test('a stuck counter leaves connections for the other requests that travel alone', async (t) => {
   const { quorate, sent } = scripted(silent, { nodes: ['http://a'], timeout: 200 });
   const addAll = (name: string) => quorate.addAll([{ name, amount: 1 }]);
   const stuck = Array.from({ length: 2 * MAX_PER_COUNTER }, () => addAll('stuck'));
@@ -707,13 +670,13 @@ async function withStandingQueue(t: ExecutionContext, respond: Responder): Promi
   return quorate;
 }
 
-test.serial('adds that have waited for the previous sum do not wait for a backlog again', async (t) => {
+test('adds that have waited for the previous sum do not wait for a backlog again', async (t) => {
   const quorate = await withStandingQueue(t, slowly);
   const adds = Array.from({ length: 10 }, (_, at) => sleep(50 + 50 * at).then(() => quorate.add('hot')));
   await t.notThrowsAsync(later(Promise.all(adds)));
 });
 
-test.serial('the retry of a write that is in doubt does not wait for a backlog again', async (t) => {
+test('the retry of a write that is in doubt does not wait for a backlog again', async (t) => {
   const responders = [problem(520, 'outcome-unknown', 'unknown')];
   const quorate = await withStandingQueue(t, (one) =>
     ((one.url.includes('seats') && responders.shift()) || slowly)(one),
@@ -721,7 +684,7 @@ test.serial('the retry of a write that is in doubt does not wait for a backlog a
   await t.notThrowsAsync(later(sleep(150).then(() => quorate.add('seats'))));
 });
 
-test.serial('after an overload, the concurrency grows back, and commits do not wait for that', async (t) => {
+test('after an overload, the concurrency grows back, and commits do not wait for that', async (t) => {
   const { quorate, sent } = await congested(slowly);
   const adds = addToMany(quorate, 2_000);
   const commits = Array.from({ length: 300 }, (_, at) =>
@@ -732,7 +695,7 @@ test.serial('after an overload, the concurrency grows back, and commits do not w
   await later(Promise.all([adds, ...commits]));
 });
 
-test.serial('a commit overtakes the adds to other counters that are queued for a slow node', async (t) => {
+test('a commit overtakes the adds to other counters that are queued for a slow node', async (t) => {
   const invalid = problem(400, 'bad-request', 'not-counted');
   const { quorate } = scripted((one) => (one.url.includes('commit') ? invalid : slowly)(one), {
     nodes: ['http://a'],
@@ -745,7 +708,7 @@ test.serial('a commit overtakes the adds to other counters that are queued for a
   await later(Promise.all(adds));
 });
 
-test.serial('a commit also overtakes them at a node that takes no batches', async (t) => {
+test('a commit also overtakes them at a node that takes no batches', async (t) => {
   const fetch = async (url: unknown) => {
     if (String(url).endsWith('/batch')) return new Response(null, { status: 404 });
     await sleep(100);
@@ -764,7 +727,7 @@ for (const [kind, write, read] of [
   ['commits', (quorate, name) => quorate.commit({ name, id: 'h' }), (quorate) => quorate.get('seats')],
   ['grants', (quorate, name) => quorate.grantCredits(name, 'g', 1), (quorate) => quorate.getPlan('seats')],
 ] as const satisfies [string, ...((quorate: Quorate, name: string) => Promise<unknown>)[]][])
-  test.serial(`a backlog of ${kind} does not starve a read`, async (t) => {
+  test(`a backlog of ${kind} does not starve a read`, async (t) => {
     const { quorate, sent } = scripted(slowly, { nodes: ['http://a'] });
     const writes = Array.from({ length: 3_000 }, (_, at) => write(quorate, `counter-${at}`).catch(() => {}));
     await later(sleep(10));
@@ -773,7 +736,7 @@ for (const [kind, write, read] of [
     t.true(at >= 0 && at < 1_100, `it was request ${at}`);
   });
 
-test.serial('an overloaded node is preferred to one that has failed, and gets its Retry-After', async (t) => {
+test('an overloaded node is preferred to one that has failed, and gets its Retry-After', async (t) => {
   const times: number[] = [];
   const { quorate, sent } = scripted(
     (one) => {
@@ -788,13 +751,13 @@ test.serial('an overloaded node is preferred to one that has failed, and gets it
   t.true(times.length === 2 && (times[1] as number) - (times[0] as number) >= 1_000, `${times}`);
 });
 
-test.serial('an overloaded reply does not settle an earlier attempt that was lost', async (t) => {
+test('an overloaded reply does not settle an earlier attempt that was lost', async (t) => {
   const responses = [failed('ECONNRESET')];
   const { quorate } = scripted((one) => (responses.shift() ?? overloaded)(one), { timeout: 500 });
   await t.throwsAsync(later(quorate.add('seats', 1)), { instanceOf: Unknown });
 });
 
-test.serial('a call that was not shed itself fails over even if the retry budget is spent', async (t) => {
+test('a call that was not shed itself fails over even if the retry budget is spent', async (t) => {
   const responses: Responder[] = [() => sleep(50).then(() => Promise.reject(new Error('reset'))), counted];
   const { quorate } = scripted(
     (one) => (one.url.includes('seats') ? (responses.shift() as Responder) : overloaded)(one),
@@ -839,18 +802,15 @@ function regions(roundTrips: Record<string, number>, options: Partial<QuorateOpt
   return { quorate, world, open, tried, preferred, surveys: () => sent.filter(isSurvey).length };
 }
 
-test.serial(
-  'across regions, calls spread over the near nodes, and fail over to the next nearest',
-  async (t) => {
-    t.is(await regions({ a: 1, b: 35, c: 3 }).preferred(), 'ac');
-    const { quorate, world, tried, preferred } = regions({ a: 1, b: 200, c: 100 });
-    t.is(await preferred(), 'a');
-    world.roundTrips.a = Infinity;
-    t.deepEqual(await tried(() => quorate.add('a')), ['a', 'c']);
-  },
-);
+test('across regions, calls spread over the near nodes, and fail over to the next nearest', async (t) => {
+  t.is(await regions({ a: 1, b: 35, c: 3 }).preferred(), 'ac');
+  const { quorate, world, tried, preferred } = regions({ a: 1, b: 200, c: 100 });
+  t.is(await preferred(), 'a');
+  world.roundTrips.a = Infinity;
+  t.deepEqual(await tried(() => quorate.add('a')), ['a', 'c']);
+});
 
-test.serial('a lone caller moves to the leader only for as long as it is busy', async (t) => {
+test('a lone caller moves to the leader only for as long as it is busy', async (t) => {
   const { quorate, world, tried, preferred } = regions({ a: 1, b: 1, c: 1 });
   world.farthest = 0;
   const busy = async () => {
@@ -861,14 +821,14 @@ test.serial('a lone caller moves to the leader only for as long as it is busy', 
   t.is(await preferred(), 'abc');
 });
 
-test.serial('a near node that comes up later is found', async (t) => {
+test('a near node that comes up later is found', async (t) => {
   const { world, preferred } = regions({ a: Infinity, b: 20, c: 100 });
   t.is(await preferred(), 'b');
   world.roundTrips.a = 1;
   t.is(await preferred(), 'a');
 });
 
-test.serial('within a data center, nothing is measured, and a frozen node costs half a second', async (t) => {
+test('within a data center, nothing is measured, and a frozen node costs half a second', async (t) => {
   const { quorate, world, preferred, surveys } = regions({ a: 1, b: 35, c: 3 });
   world.farthest = 0;
   t.is(await preferred(), 'abc');
@@ -879,14 +839,14 @@ test.serial('within a data center, nothing is measured, and a frozen node costs 
   t.is(surveys(), 0);
 });
 
-test.serial('the client follows a cluster that moves into one data center', async (t) => {
+test('the client follows a cluster that moves into one data center', async (t) => {
   const { world, preferred } = regions({ a: 1, b: 35, c: 50 });
   t.is(await preferred(), 'a');
   Object.assign(world, { farthest: 0, roundTrips: { a: 1, b: 35, c: Number.NaN } });
   t.regex(await preferred(), /^ab/);
 });
 
-test.serial('a busy client sends its writes to a distant leader, but not its reads', async (t) => {
+test('a busy client sends its writes to a distant leader, but not its reads', async (t) => {
   const { quorate, world, tried, preferred } = regions({ a: 1, b: 200, c: 100 });
   for (const leader of 'cba') {
     world.leader = leader;
@@ -898,7 +858,7 @@ test.serial('a busy client sends its writes to a distant leader, but not its rea
   }
 });
 
-test.serial('attempts get more time across regions, even before the first response', async (t) => {
+test('attempts get more time across regions, even before the first response', async (t) => {
   const { quorate, world, tried } = regions({ a: 1, b: 200, c: 100 });
   world.commitMs = 1_200;
   t.is((await tried(() => quorate.add('a'))).length, 2);
@@ -913,7 +873,7 @@ for (const [title, fault, options, ms] of [
   ['half of the timeout is kept for other nodes', { commitMs: Infinity }, { timeout: 2_400 }, 1_200],
   ['a given attemptTimeout is fixed', { commitMs: Infinity }, { attemptTimeout: 300 }, 300],
 ] as const)
-  test.serial(`across regions, ${title}`, async (t) => {
+  test(`across regions, ${title}`, async (t) => {
     const { quorate, world, preferred, surveys } = regions({ a: 1, b: 20, c: 100 }, options);
     await preferred();
     now += MAX_SURVEY_INTERVAL_MS;
@@ -928,7 +888,7 @@ for (const [title, fault, options, ms] of [
     t.true(surveys() - before <= ms / 500, 'the calls share their pings');
   });
 
-test.serial('across regions, an attempt is not abandoned for a retry that has too little time', async (t) => {
+test('across regions, an attempt is not abandoned for a retry that has too little time', async (t) => {
   const { quorate, world, preferred, tried } = regions({ a: 1, b: 200, c: 100 }, { timeout: 1_000 });
   await preferred();
   world.commitMs = 900;
@@ -939,16 +899,13 @@ for (const [farthest, commitMs] of [
   [20, 1_800],
   [200, 4_000],
 ])
-  test.serial(
-    `at ${farthest} ms between nodes, an all-or-nothing request gets time for all its steps`,
-    async (t) => {
-      const { quorate, world, preferred, tried } = regions({ a: 1, b: 20, c: 20 });
-      Object.assign(world, { farthest });
-      await preferred();
-      Object.assign(world, { commitMs });
-      t.deepEqual(await tried(() => quorate.addAll(charges('a', 'b'))), ['a']);
-    },
-  );
+  test(`at ${farthest} ms between nodes, an all-or-nothing request gets time for all its steps`, async (t) => {
+    const { quorate, world, preferred, tried } = regions({ a: 1, b: 20, c: 20 });
+    Object.assign(world, { farthest });
+    await preferred();
+    Object.assign(world, { commitMs });
+    t.deepEqual(await tried(() => quorate.addAll(charges('a', 'b'))), ['a']);
+  });
 
 /** Nodes in one data center. A counter finishes an all-or-nothing request every 40 ms, even if the client has abandoned it. */
 function busyCounter(options: Partial<QuorateOptions> = { attemptTimeout: undefined }) {
@@ -967,19 +924,19 @@ function busyCounter(options: Partial<QuorateOptions> = { attemptTimeout: undefi
   return { world, sent, burst };
 }
 
-test.serial('all-or-nothing requests are not retried while their node works through its queue', async (t) => {
+test('all-or-nothing requests are not retried while their node works through its queue', async (t) => {
   const { sent, burst } = busyCounter();
   t.deepEqual(new Set((await burst(100)).map(({ status }) => status)), new Set(['fulfilled']));
   t.is(sent.length, 100);
 });
 
-test.serial('a given attemptTimeout does not grow with the queue', async (t) => {
+test('a given attemptTimeout does not grow with the queue', async (t) => {
   const { sent, burst } = busyCounter({ attemptTimeout: 500 });
   await burst(20);
   t.true(sent.length > 20);
 });
 
-test.serial('a pause of the application does not count as the latency of a queue', async (t) => {
+test('a pause of the application does not count as the latency of a queue', async (t) => {
   const { world, sent, burst } = busyCounter();
   world.pauseMs = 60_000;
   await burst(1);
@@ -994,7 +951,7 @@ for (const [when, length, pauseMs, ms] of [
   ['just after a long queue', 100, 0, 2_500],
   ['long after a queue', 20, 1_600, 500],
 ] as const)
-  test.serial(`${when}, an all-or-nothing request leaves a frozen node after ${ms} ms`, async (t) => {
+  test(`${when}, an all-or-nothing request leaves a frozen node after ${ms} ms`, async (t) => {
     const { world, sent, burst } = busyCounter();
     await burst(length);
     world.frozen = hostOf(sent[0] as Sent);
@@ -1009,7 +966,7 @@ for (const [title, respond, isAll, ms] of [
   ['a failure does not extend', rejected, true, 500],
   ['a response to a single add does not extend', counted, false, 500],
 ] as const)
-  test.serial(`${title} the timeout of other attempts`, async (t) => {
+  test(`${title} the timeout of other attempts`, async (t) => {
     const from = now;
     let retriedAt: number | undefined;
     const { quorate, sent } = scripted(
@@ -1027,7 +984,7 @@ for (const [title, respond, isAll, ms] of [
     t.true(waited > ms && waited < ms + 100, `${waited}`);
   });
 
-test.serial('surveys start after a second, and back off exponentially', async (t) => {
+test('surveys start after a second, and back off exponentially', async (t) => {
   const { quorate, surveys } = regions({ a: 1, b: 1, c: 1 });
   for (const name of 'abc') await later(quorate.add(name));
   t.is(surveys(), 0);
@@ -1039,7 +996,7 @@ test.serial('surveys start after a second, and back off exponentially', async (t
   t.is(surveys(), 7 * 3 * 2);
 });
 
-test.serial('neither a dead node nor one whose latency has risen is preferred', async (t) => {
+test('neither a dead node nor one whose latency has risen is preferred', async (t) => {
   const { world, preferred } = regions({ a: Number.NaN, b: 20, c: 22 });
   t.is(await preferred(), 'bc');
   world.roundTrips.b = 60;
@@ -1047,28 +1004,25 @@ test.serial('neither a dead node nor one whose latency has risen is preferred', 
   t.is(await preferred(), 'c');
 });
 
-test.serial(
-  'checks go to a distant leader until its first reply as a follower, and writes without a key never',
-  async (t) => {
-    const { quorate, world, tried, preferred } = regions({ a: 1, b: 200, c: 100 });
-    await preferred();
-    const whileBusy = async (call: () => Promise<unknown>) => {
-      const burst = Promise.all(Array.from({ length: BUSY_ATTEMPTS }, (_, at) => quorate.value(`${at}`)));
-      await new Promise(setImmediate);
-      return (await tried(() => Promise.all([call(), burst]))).join();
-    };
-    t.is(await whileBusy(() => quorate.add('a', 1, { key: null })), 'a');
-    world.leader = 'b';
-    for (const node of 'ca') t.is(await whileBusy(checkOf(quorate)), node);
-  },
-);
+test('checks go to a distant leader until its first reply as a follower, and writes without a key never', async (t) => {
+  const { quorate, world, tried, preferred } = regions({ a: 1, b: 200, c: 100 });
+  await preferred();
+  const whileBusy = async (call: () => Promise<unknown>) => {
+    const burst = Promise.all(Array.from({ length: BUSY_ATTEMPTS }, (_, at) => quorate.value(`${at}`)));
+    await new Promise(setImmediate);
+    return (await tried(() => Promise.all([call(), burst]))).join();
+  };
+  t.is(await whileBusy(() => quorate.add('a', 1, { key: null })), 'a');
+  world.leader = 'b';
+  for (const node of 'ca') t.is(await whileBusy(checkOf(quorate)), node);
+});
 
 function checkOf({ middleware }: Quorate) {
   const handler = middleware.fetch({ name: () => 'a', fail: 'open', onError() {} })(() => new Response());
   return () => handler(new Request('http://app'));
 }
 
-test.serial('across regions, a check fails open soon after its timeout', async (t) => {
+test('across regions, a check fails open soon after its timeout', async (t) => {
   const { quorate, world, preferred } = regions({ a: 1, b: 200, c: 100 }, { timeout: 2_000 });
   await preferred();
   world.roundTrips = { a: Infinity, b: Infinity, c: Infinity };
@@ -1077,7 +1031,7 @@ test.serial('across regions, a check fails open soon after its timeout', async (
   t.true(now - from < 2_100, `${now - from}`);
 });
 
-test.serial('an attempt stops waiting for a node that fails during its extra time', async (t) => {
+test('an attempt stops waiting for a node that fails during its extra time', async (t) => {
   const { quorate, world, preferred } = regions({ a: 1, b: 20, c: 100 });
   await preferred();
   world.commitMs = Infinity;
@@ -1088,55 +1042,46 @@ test.serial('an attempt stops waiting for a node that fails during its extra tim
   t.true(now - from < 1_100, `${now - from}`);
 });
 
-test.serial(
-  'a survey during an outage leaves no request open, and the distances apply again right after it',
-  async (t) => {
-    const { quorate, world, preferred, tried, open } = regions({ a: 1, b: 20, c: 30 }, { timeout: 100 });
-    await preferred();
-    now += MAX_SURVEY_INTERVAL_MS;
-    world.roundTrips = { a: Infinity, b: Infinity, c: Infinity };
-    await later(quorate.add('a').catch(() => sleep(2_100)));
-    t.is(open.size, 0);
-    world.roundTrips = { a: 1, b: 1, c: 1 };
-    await later(quorate.add('a'));
-    for (const name of 'abcd') t.deepEqual(await tried(() => quorate.add(name)), ['a']);
-  },
-);
+test('a survey during an outage leaves no request open, and the distances apply again right after it', async (t) => {
+  const { quorate, world, preferred, tried, open } = regions({ a: 1, b: 20, c: 30 }, { timeout: 100 });
+  await preferred();
+  now += MAX_SURVEY_INTERVAL_MS;
+  world.roundTrips = { a: Infinity, b: Infinity, c: Infinity };
+  await later(quorate.add('a').catch(() => sleep(2_100)));
+  t.is(open.size, 0);
+  world.roundTrips = { a: 1, b: 1, c: 1 };
+  await later(quorate.add('a'));
+  for (const name of 'abcd') t.deepEqual(await tried(() => quorate.add(name)), ['a']);
+});
 
 const denied = problem(401, 'token-needed', 'unknown');
 
-test.serial(
-  'after one node has rejected the token, a commit outlasts the failures of the others',
-  async (t) => {
-    const responses = [denied, overloaded, rejected, rejected, rejected];
-    const { quorate, sent } = scripted((one) => (responses.shift() ?? held)(one));
-    await later(quorate.commit({ name: 'a', id: 'b' }));
-    t.is(sent.map(hostOf).lastIndexOf(hostOf(sent[0] as Sent)), 0);
-  },
-);
+test('after one node has rejected the token, a commit outlasts the failures of the others', async (t) => {
+  const responses = [denied, overloaded, rejected, rejected, rejected];
+  const { quorate, sent } = scripted((one) => (responses.shift() ?? held)(one));
+  await later(quorate.commit({ name: 'a', id: 'b' }));
+  t.is(sent.map(hostOf).lastIndexOf(hostOf(sent[0] as Sent)), 0);
+});
 
-test.serial(
-  'a rejected token is reported at once if all nodes agree, and a dead node does not hide it',
-  async (t) => {
-    for (const dead of ['a', 'b', 'c', null]) {
-      const { quorate } = scripted((one) => (hostOf(one) === dead ? failed('ECONNREFUSED') : denied)(one), {
-        timeout: 300,
-      });
-      const from = now;
-      const error = await t.throwsAsync(later(quorate.commit({ name: 'a', id: 'b' })), {
-        instanceOf: Unknown,
-      });
-      t.like(error.cause, { code: 'token-needed' });
-      t.is(now - from < 10, dead === null);
-      await t.throwsAsync(later(quorate.setPlan('a', { plan: 'pro' })), {
-        instanceOf: NotCounted,
-        code: 'token-needed',
-      });
-    }
-  },
-);
+test('a rejected token is reported at once if all nodes agree, and a dead node does not hide it', async (t) => {
+  for (const dead of ['a', 'b', 'c', null]) {
+    const { quorate } = scripted((one) => (hostOf(one) === dead ? failed('ECONNREFUSED') : denied)(one), {
+      timeout: 300,
+    });
+    const from = now;
+    const error = await t.throwsAsync(later(quorate.commit({ name: 'a', id: 'b' })), {
+      instanceOf: Unknown,
+    });
+    t.like(error.cause, { code: 'token-needed' });
+    t.is(now - from < 10, dead === null);
+    await t.throwsAsync(later(quorate.setPlan('a', { plan: 'pro' })), {
+      instanceOf: NotCounted,
+      code: 'token-needed',
+    });
+  }
+});
 
-test.serial('a rejected token does not rule out a later attempt that got no response', async (t) => {
+test('a rejected token does not rule out a later attempt that got no response', async (t) => {
   const responses = [problem(403, 'not-allowed', 'not-counted'), failed('ECONNRESET')];
   const { quorate } = scripted((one) => (responses.shift() ?? denied)(one));
   await t.throwsAsync(later(quorate.setPlan('a', { plan: 'pro' })), { instanceOf: Unknown });
@@ -1193,7 +1138,7 @@ const FLOODS: Record<string, [inFlight: number, (quorate: Quorate, index: number
 };
 
 for (const [what, [inFlight, call]] of Object.entries(FLOODS))
-  test.serial(`of too many ${what}, those that are sent have enough time left to succeed`, async (t) => {
+  test(`of too many ${what}, those that are sent have enough time left to succeed`, async (t) => {
     const { quorate, sent } = distant();
     const { succeeded, errors } = await flood(3 * inFlight, (index) => call(quorate, index));
     const wasted = sent.filter(({ url }) => !url.endsWith('/readyz')).length - succeeded;
@@ -1202,7 +1147,7 @@ for (const [what, [inFlight, call]] of Object.entries(FLOODS))
     t.true(errors.filter((error) => error instanceof Unknown).length <= wasted);
   });
 
-test.serial('commits are sent however late they are', async (t) => {
+test('commits are sent however late they are', async (t) => {
   const { quorate } = distant();
   const { errors } = await flood(3 * MAX_PER_COUNTER, (index) => {
     const from = now;
@@ -1220,7 +1165,7 @@ async function timeOut(quorate: Quorate): Promise<void> {
 const addRounds = (quorate: Quorate, rounds: number) =>
   Promise.all(Array.from({ length: rounds * MAX_PER_COUNTER }, () => quorate.add('a', 1, { max: 9 })));
 
-test.serial('a burst that only just fits is not shed, even after a timeout', async (t) => {
+test('a burst that only just fits is not shed, even after a timeout', async (t) => {
   const { quorate, world } = distant({ timeout: 2_200, attemptTimeout: 2_200 });
   world.latency = 3_000;
   await timeOut(quorate);
@@ -1228,22 +1173,19 @@ test.serial('a burst that only just fits is not shed, even after a timeout', asy
   await t.notThrowsAsync(later(addRounds(quorate, 5)));
 });
 
-test.serial(
-  'a pool of workers whose calls only just fit is not shed, once earlier timeouts are forgotten',
-  async (t) => {
-    const { quorate, world } = distant();
-    world.latency = 3_000;
-    await timeOut(quorate);
-    pass(BACKLOG_MARGIN_MS);
-    world.latency = LATENCY_MS;
-    const work = async () => {
-      for (const _ of [1, 2, 3]) await quorate.add('a', 1, { max: 9 });
-    };
-    await t.notThrowsAsync(later(Promise.all(Array.from({ length: 4 * MAX_PER_COUNTER }, work))));
-  },
-);
+test('a pool of workers whose calls only just fit is not shed, once earlier timeouts are forgotten', async (t) => {
+  const { quorate, world } = distant();
+  world.latency = 3_000;
+  await timeOut(quorate);
+  pass(BACKLOG_MARGIN_MS);
+  world.latency = LATENCY_MS;
+  const work = async () => {
+    for (const _ of [1, 2, 3]) await quorate.add('a', 1, { max: 9 });
+  };
+  await t.notThrowsAsync(later(Promise.all(Array.from({ length: 4 * MAX_PER_COUNTER }, work))));
+});
 
-test.serial('once calls have timed out, a backlog leaves a margin for latency that varies', async (t) => {
+test('once calls have timed out, a backlog leaves a margin for latency that varies', async (t) => {
   const { quorate, world } = distant();
   const { errors } = await flood(3 * MAX_PER_COUNTER, (index) => {
     world.latency = 100 + ((index * 37) % 600);
@@ -1254,7 +1196,7 @@ test.serial('once calls have timed out, a backlog leaves a margin for latency th
   t.true(length <= 2 * MAX_PER_COUNTER, `${length} are unknown`);
 });
 
-test.serial('a check that is shed fails open if an outage shows within its timeout', async (t) => {
+test('a check that is shed fails open if an outage shows within its timeout', async (t) => {
   const noticedAt = now + 1_800;
   const respond: Responder = async (one) => {
     if (one.url.endsWith('/readyz')) return now < noticedAt ? new Response() : rejected(one);
@@ -1267,14 +1209,14 @@ test.serial('a check that is shed fails open if an outage shows within its timeo
   t.true(responses.every(({ ok }) => ok));
 });
 
-test.serial('one slow round, as in a failover, does not shed the calls that waited for it', async (t) => {
+test('one slow round, as in a failover, does not shed the calls that waited for it', async (t) => {
   const { quorate, world } = distant();
   world.latency = 1_500;
   setTimeout(() => Object.assign(world, { latency: 10 }), 1_000);
   await t.notThrowsAsync(later(addRounds(quorate, 5)));
 });
 
-test.serial('calls that have not waited are sent, however slow the earlier ones were', async (t) => {
+test('calls that have not waited are sent, however slow the earlier ones were', async (t) => {
   const { quorate, world } = distant();
   world.latency = 3_000;
   for (const _ of [1, 2]) await timeOut(quorate);
@@ -1282,21 +1224,21 @@ test.serial('calls that have not waited are sent, however slow the earlier ones 
   await t.notThrowsAsync(later(addRounds(quorate, 5)));
 });
 
-test.serial('a late call is not shed if no other is waiting', async (t) => {
+test('a late call is not shed if no other is waiting', async (t) => {
   const { quorate, world } = distant();
   world.latency = 800;
   setTimeout(() => Object.assign(world, { latency: 10 }), 1_200);
   await t.notThrowsAsync(later(Promise.all([addRounds(quorate, 2), quorate.add('a', 1, { max: 9 })])));
 });
 
-test.serial('the retry of a write in doubt is not shed', async (t) => {
+test('the retry of a write in doubt is not shed', async (t) => {
   const recoversAt = now + 1_500;
   const respond: Responder = (one) => (now < recoversAt ? silent : counted)(one);
   const { quorate } = scripted(respond, { timeout: 2_000, attemptTimeout: 750 });
   await t.notThrowsAsync(later(addRounds(quorate, 2)));
 });
 
-test.serial('a call that a node has shed is not retried with too little time to finish', async (t) => {
+test('a call that a node has shed is not retried with too little time to finish', async (t) => {
   let isOverloaded = false;
   const respond: Responder = (one) => sleep(800).then(() => (isOverloaded ? overloaded : counted)(one));
   const { quorate, sent } = scripted(respond, { timeout: 2_000, attemptTimeout: 2_000 });
@@ -1306,7 +1248,7 @@ test.serial('a call that a node has shed is not retried with too little time to 
   t.is(sent.length, 2 + 2);
 });
 
-test.serial('a write that times out in flight does not blame a queue', async (t) => {
+test('a write that times out in flight does not blame a queue', async (t) => {
   const { quorate } = scripted(silent, { timeout: 200 });
   await t.throwsAsync(later(quorate.add('a')), { message: /had not responded/ });
 });
@@ -1326,7 +1268,7 @@ const JOBS: Record<
 };
 
 for (const [what, [perLatency, job]] of Object.entries(JOBS))
-  slowTest(`of too many jobs under holds on ${what}, all that run are soon committed`, async (t) => {
+  fullTest(`of too many jobs under holds on ${what}, all that run are soon committed`, async (t) => {
     const { quorate } = distant();
     let [ran, longestMs] = [0, 0];
     const call = async (index: number) => {
@@ -1342,7 +1284,7 @@ for (const [what, [perLatency, job]] of Object.entries(JOBS))
     t.true(ran >= 3 * perLatency, `${ran} ran`);
   });
 
-test.serial('requests that name the same counters in opposite orders do not block each other', async (t) => {
+test('requests that name the same counters in opposite orders do not block each other', async (t) => {
   const { quorate } = distant();
   // The first group stops the others halfway, between a and b.
   const calls = ['xy', 'axb', 'bya'].flatMap((names) =>
@@ -1351,7 +1293,7 @@ test.serial('requests that name the same counters in opposite orders do not bloc
   await t.notThrowsAsync(later(Promise.all(calls)));
 });
 
-test.serial("a backlog of one counter's commits does not delay a hold on another", async (t) => {
+test("a backlog of one counter's commits does not delay a hold on another", async (t) => {
   const { quorate } = distant();
   const commits = Array.from({ length: 3_000 }, () => quorate.commit({ name: 'a', id: 'h' }).catch(() => {}));
   const from = now;
@@ -1360,26 +1302,23 @@ test.serial("a backlog of one counter's commits does not delay a hold on another
   await later(Promise.all(commits));
 });
 
-test.serial(
-  'a check that began in an outage fails open even if the cluster is back by its deadline',
-  async (t) => {
-    let [isUp, isSlow] = [false, false];
-    const respond: Responder = (one) => {
-      if (!isUp) return silent(one);
-      if (one.url.endsWith('/readyz')) return new Response();
-      return isSlow ? silent(one) : Response.json({ name: 'a' });
-    };
-    const check = checkOf(scripted(respond, { timeout: 1_000 }).quorate);
-    t.true((await later(check())).ok);
-    const during = check();
-    await later(sleep(900));
-    isUp = true;
-    t.true((await later(check())).ok);
-    isSlow = true;
-    t.true((await later(during)).ok);
-    t.is((await later(check())).status, 503, 'a later timeout at ready nodes is no outage');
-  },
-);
+test('a check that began in an outage fails open even if the cluster is back by its deadline', async (t) => {
+  let [isUp, isSlow] = [false, false];
+  const respond: Responder = (one) => {
+    if (!isUp) return silent(one);
+    if (one.url.endsWith('/readyz')) return new Response();
+    return isSlow ? silent(one) : Response.json({ name: 'a' });
+  };
+  const check = checkOf(scripted(respond, { timeout: 1_000 }).quorate);
+  t.true((await later(check())).ok);
+  const during = check();
+  await later(sleep(900));
+  isUp = true;
+  t.true((await later(check())).ok);
+  isSlow = true;
+  t.true((await later(during)).ok);
+  t.is((await later(check())).status, 503, 'a later timeout at ready nodes is no outage');
+});
 
 /** Starts more jobs than can be committed within a timeout. They all end when the function that it returns is called. */
 async function runningJobs(quorate: Quorate) {
@@ -1398,12 +1337,12 @@ async function runningJobs(quorate: Quorate) {
   };
 }
 
-test.serial('jobs that end together are all committed, however long their queue takes', async (t) => {
+test('jobs that end together are all committed, however long their queue takes', async (t) => {
   const end = await runningJobs(distant().quorate);
   t.deepEqual(await end(), new Set([undefined]));
 });
 
-test.serial('in an outage, jobs that end together return within one timeout', async (t) => {
+test('in an outage, jobs that end together return within one timeout', async (t) => {
   const { quorate, world } = distant({ onCommitFailed: () => {} });
   const end = await runningJobs(quorate);
   setTimeout(() => Object.assign(world, { latency: 60_000 }), 3_000);
@@ -1421,7 +1360,7 @@ for (const [what, call] of [
       index % 4 ? quorate.add('user', 1, { max: 9 }) : quorate.addAll(charges('user', 'org')),
   ],
 ] as const satisfies [string, (quorate: Quorate, index: number) => Promise<unknown>][])
-  test.serial(`one user's backlog of ${what} does not starve the others of a shared counter`, async (t) => {
+  test(`one user's backlog of ${what} does not starve the others of a shared counter`, async (t) => {
     const { quorate } = distant();
     const backlog = Array.from({ length: 2_000 }, (_, index) => call(quorate, index).catch(() => {}));
     const from = now;
@@ -1452,7 +1391,7 @@ for (const [what, perLatency, names] of [
   ['one counter, at a rate that it can place', MAX_PER_COUNTER - 16, () => ['org']],
   ['a shared counter', MAX_PER_COUNTER - 16, (index) => [`${index}`, 'org']],
 ] as const satisfies [string, number, (index: number) => string[]][])
-  slowTest(`of too many long jobs on ${what}, those that run keep their holds`, async (t) => {
+  fullTest(`of too many long jobs on ${what}, those that run keep their holds`, async (t) => {
     const { quorate, lapses } = expiring({ timeout: 8_000 });
     const end = sleep(30 * LATENCY_MS);
     let [ran, aborted] = [0, 0];
@@ -1467,7 +1406,7 @@ for (const [what, perLatency, names] of [
     t.true(ran >= 3 * MAX_PER_COUNTER, `${ran} ran`);
   });
 
-test.serial('a backlog of commits makes way for a short TTL, and for a call with a timeout', async (t) => {
+test('a backlog of commits makes way for a short TTL, and for a call with a timeout', async (t) => {
   const { quorate, lapses } = expiring();
   const end = await runningJobs(quorate);
   const short = quorate.withHold('org', 1, { ttl: 2_400 }, ({ signal }) => sleep(5_000).then(() => signal));
@@ -1478,7 +1417,7 @@ test.serial('a backlog of commits makes way for a short TTL, and for a call with
   t.deepEqual(lapses, []);
 });
 
-test.serial('new holds that wait for commits do not delay other writes to their counter', async (t) => {
+test('new holds that wait for commits do not delay other writes to their counter', async (t) => {
   const { quorate } = distant();
   const end = await runningJobs(quorate);
   const writes = sleep(100).then(async () => {
@@ -1491,7 +1430,7 @@ test.serial('new holds that wait for commits do not delay other writes to their 
   t.true((await writes) < 2 * LATENCY_MS);
 });
 
-slowTest('the commits of jobs do not count toward the limit on pending calls', async (t) => {
+fullTest('the commits of jobs do not count toward the limit on pending calls', async (t) => {
   const { quorate, world } = distant();
   world.latency = 1;
   const end = sleep(100);
@@ -1510,7 +1449,7 @@ slowTest('the commits of jobs do not count toward the limit on pending calls', a
   await t.notThrowsAsync(later(last.then(() => Promise.all(jobs))));
 });
 
-test.serial('a short TTL grows while the cluster is slow, and shrinks again', async (t) => {
+test('a short TTL grows while the cluster is slow, and shrinks again', async (t) => {
   const { quorate, world, sent, lapses } = expiring();
   world.latency = 1;
   const job = quorate.withHold('a', 1, { ttl: 1_200 }, async ({ signal }) => {
@@ -1525,7 +1464,7 @@ test.serial('a short TTL grows while the cluster is slow, and shrinks again', as
   t.regex(`${sent.findLast(({ url }) => url.includes('/extend'))?.url}`, /ttl=1200ms/);
 });
 
-test.serial('a TTL grows to whole milliseconds, and not beyond the default', async (t) => {
+test('a TTL grows to whole milliseconds, and not beyond the default', async (t) => {
   for (const [latency, ttl] of [
     [400.25, 2_402],
     [15_000, 60_000],
@@ -1540,7 +1479,7 @@ test.serial('a TTL grows to whole milliseconds, and not beyond the default', asy
   pass(0.75);
 });
 
-test.serial('a TTL counts from the first attempt of an extension, and a failed one is retried', async (t) => {
+test('a TTL counts from the first attempt of an extension, and a failed one is retried', async (t) => {
   const { quorate, world } = distant({ timeout: 300 });
   world.latency = 100;
   const from = now;
@@ -1559,50 +1498,41 @@ test.serial('a TTL counts from the first attempt of an extension, and a failed o
   t.is(await later(job), 2_000 + 3_000);
 });
 
-test.serial(
-  'however a job ends, its holds are no longer extended, and its signal is not aborted',
-  async (t) => {
-    for (const [failsAt, amount] of [
-      [Infinity, 0],
-      [Infinity, 1],
-      [50, 1],
-      [300, 1],
-    ] as const) {
-      const { quorate, world, sent } = distant({ timeout: 300, onCommitFailed: () => {} });
-      world.latency = 100;
-      if (failsAt < Infinity) setTimeout(() => Object.assign(world, { isDown: true }), failsAt);
-      const job = quorate.withHolds(charges('a', 'b'), { id: 'job', ttl: 1_200 }, ({ signal, report }) => {
-        signal.addEventListener('abort', () => t.fail());
-        report(amount);
-        // An extension is then in flight.
-        return sleep(350);
-      });
-      await later(job.catch(() => sleep(300)));
-      const extensions = () => sent.filter(({ url }) => url.includes('/extend')).length;
-      const before = extensions();
-      await later(sleep(2_000));
-      t.is(extensions(), before);
-      await quorate.flush({ signal: AbortSignal.abort() });
-    }
-  },
-);
+test('however a job ends, its holds are no longer extended, and its signal is not aborted', async (t) => {
+  for (const [failsAt, amount] of [
+    [Infinity, 0],
+    [Infinity, 1],
+    [50, 1],
+    [300, 1],
+  ] as const) {
+    const { quorate, world, sent } = distant({ timeout: 300, onCommitFailed: () => {} });
+    world.latency = 100;
+    if (failsAt < Infinity) setTimeout(() => Object.assign(world, { isDown: true }), failsAt);
+    const job = quorate.withHolds(charges('a', 'b'), { id: 'job', ttl: 1_200 }, ({ signal, report }) => {
+      signal.addEventListener('abort', () => t.fail());
+      report(amount);
+      // An extension is then in flight.
+      return sleep(350);
+    });
+    await later(job.catch(() => sleep(300)));
+    const extensions = () => sent.filter(({ url }) => url.includes('/extend')).length;
+    const before = extensions();
+    await later(sleep(2_000));
+    t.is(extensions(), before);
+    await quorate.flush({ signal: AbortSignal.abort() });
+  }
+});
 
-test.serial(
-  'jobs that end in an outage get a whole timeout, even if their extensions are queued',
-  async (t) => {
-    const { quorate, world } = distant({ timeout: 3_000 });
-    world.latency = 1;
-    setTimeout(() => Object.assign(world, { isDown: true }), 2_900);
-    setTimeout(() => Object.assign(world, { isDown: false }), 6_500);
-    const job = (at: number) =>
-      quorate.withHolds(charges(`${at}`, 'org'), { ttl: 9_000 }, () => sleep(5_500));
-    await t.notThrowsAsync(
-      later(Promise.all(Array.from({ length: 2 * MAX_PER_COUNTER }, (_, at) => job(at)))),
-    );
-  },
-);
+test('jobs that end in an outage get a whole timeout, even if their extensions are queued', async (t) => {
+  const { quorate, world } = distant({ timeout: 3_000 });
+  world.latency = 1;
+  setTimeout(() => Object.assign(world, { isDown: true }), 2_900);
+  setTimeout(() => Object.assign(world, { isDown: false }), 6_500);
+  const job = (at: number) => quorate.withHolds(charges(`${at}`, 'org'), { ttl: 9_000 }, () => sleep(5_500));
+  await t.notThrowsAsync(later(Promise.all(Array.from({ length: 2 * MAX_PER_COUNTER }, (_, at) => job(at)))));
+});
 
-test.serial('a steady backlog of extensions starves neither new jobs nor commits', async (t) => {
+test('a steady backlog of extensions starves neither new jobs nor commits', async (t) => {
   const { quorate } = distant({ timeout: 5_000 });
   const end = sleep(16_000);
   const jobs = Array.from({ length: 8 * MAX_PER_COUNTER }, () =>
@@ -1615,7 +1545,7 @@ test.serial('a steady backlog of extensions starves neither new jobs nor commits
   await later(Promise.all(jobs));
 });
 
-test.serial("the time that a new hold waits in the client doesn't count against its TTL", async (t) => {
+test("the time that a new hold waits in the client doesn't count against its TTL", async (t) => {
   const { quorate, sent } = distant({ timeout: 5_000 });
   const job = () =>
     quorate.withHold('a', 1, { ttl: 1_500 }, ({ signal }) => sleep(1).then(() => signal.throwIfAborted()));
@@ -1623,7 +1553,7 @@ test.serial("the time that a new hold waits in the client doesn't count against 
   t.false(sent.some(({ url }) => url.includes('/extend')));
 });
 
-test.serial("a job's commit is retried while other writes succeed, even if probes time out", async (t) => {
+test("a job's commit is retried while other writes succeed, even if probes time out", async (t) => {
   const until = now + 3_000;
   const { quorate, world } = distant({}, ({ url }) => {
     world.latency = /commit|readyz/.test(url) && now < until ? 3_000 : 1;
@@ -1634,7 +1564,7 @@ test.serial("a job's commit is retried while other writes succeed, even if probe
   t.true(now < until + 5_000);
 });
 
-test.serial('a new hold also waits for later commits, but only while some are overdue', async (t) => {
+test('a new hold also waits for later commits, but only while some are overdue', async (t) => {
   for (const [ttl, isLast] of [
     [1_000, true],
     [60_000, false],
@@ -1714,19 +1644,16 @@ const ORPHANS: Record<string, (client: ReturnType<typeof forgetful>, id?: string
 };
 
 for (const [what, job] of Object.entries(ORPHANS))
-  test.serial(
-    `if ${what}, a job's holds are voided after the outage, unless the caller chose their ID`,
-    async (t) => {
-      for (const id of [undefined, 'job']) {
-        const client = forgetful();
-        await later(Promise.allSettled([job(client, id), sleep(3_000)]));
-        const { size } = client.live;
-        t.true(size > 0);
-        await client.recover();
-        t.is(client.live.size, id === undefined ? 0 : size);
-      }
-    },
-  );
+  test(`if ${what}, a job's holds are voided after the outage, unless the caller chose their ID`, async (t) => {
+    for (const id of [undefined, 'job']) {
+      const client = forgetful();
+      await later(Promise.allSettled([job(client, id), sleep(3_000)]));
+      const { size } = client.live;
+      t.true(size > 0);
+      await client.recover();
+      t.is(client.live.size, id === undefined ? 0 : size);
+    }
+  });
 
 async function orphan({ quorate, fail }: ReturnType<typeof forgetful>): Promise<string> {
   fail();
@@ -1736,22 +1663,19 @@ async function orphan({ quorate, fail }: ReturnType<typeof forgetful>): Promise<
   return error.key;
 }
 
-test.serial(
-  "a job's retry with the error's key neither needs twice the capacity nor loses its hold",
-  async (t) => {
-    const client = forgetful();
-    const { quorate, world, live, voids } = client;
-    const id = await orphan(client);
-    const retry = () => later(quorate.withHold('a', 1, { id }, () => [...live]));
-    t.like(await t.throwsAsync(retry()), { name: 'Unknown', key: id });
-    world.fault = null;
-    t.deepEqual(await retry(), [`/counter/a/holds/${id}`]);
-    await client.recover();
-    t.false(voids().some(({ url }) => url.includes(id)));
-  },
-);
+test("a job's retry with the error's key neither needs twice the capacity nor loses its hold", async (t) => {
+  const client = forgetful();
+  const { quorate, world, live, voids } = client;
+  const id = await orphan(client);
+  const retry = () => later(quorate.withHold('a', 1, { id }, () => [...live]));
+  t.like(await t.throwsAsync(retry()), { name: 'Unknown', key: id });
+  world.fault = null;
+  t.deepEqual(await retry(), [`/counter/a/holds/${id}`]);
+  await client.recover();
+  t.false(voids().some(({ url }) => url.includes(id)));
+});
 
-test.serial('voids in the background wait for the end of an outage, and give up in the end', async (t) => {
+test('voids in the background wait for the end of an outage, and give up in the end', async (t) => {
   const client = forgetful();
   await orphan(client);
   const { length } = client.voids();
@@ -1763,7 +1687,7 @@ test.serial('voids in the background wait for the end of an outage, and give up 
   t.deepEqual([client.voids().length, client.sent.length], [length, requests]);
 });
 
-test.serial("one counter's failing voids do not block those of others", async (t) => {
+test("one counter's failing voids do not block those of others", async (t) => {
   const { quorate, world, live, fail, recover, voids } = forgetful();
   fail();
   const names = [...Array(2 * MAX_PER_COUNTER).fill('stuck'), 'other'];
@@ -1782,7 +1706,7 @@ for (const [what, job] of Object.entries<
   withHold: (quorate, name, work) => quorate.withHold(name, 1, {}, work),
   withHolds: (quorate, name, work) => quorate.withHolds(charges('z', name), {}, work),
 }))
-  test.serial(`${what} waits for the voids at its own counters, for up to half of its timeout`, async (t) => {
+  test(`${what} waits for the voids at its own counters, for up to half of its timeout`, async (t) => {
     const client = forgetful();
     const { quorate, world, live } = client;
     const held = () => [...live].filter((path) => path.includes('/a/')).length;
@@ -1804,7 +1728,7 @@ for (const [what, job] of Object.entries<
     t.is(await later(job(quorate, 'a', held)), 1);
   });
 
-test.serial('voids in the background are retried even if a proxy blocks the probes', async (t) => {
+test('voids in the background are retried even if a proxy blocks the probes', async (t) => {
   const client = forgetful();
   await orphan(client);
   const { length } = client.voids();
@@ -1816,7 +1740,7 @@ for (const [title, farthest, pings, ms] of [
   ['quick responses to others do not use up the half that is kept for a retry', 80, [], 2_500],
   ['one failed ping ends the allowance for distance', 200, [0], 1_200],
 ] as const)
-  test.serial(`across regions, ${title}`, async (t) => {
+  test(`across regions, ${title}`, async (t) => {
     const results: number[] = [...pings];
     const timeout = new AdaptiveTimeout({
       farthestMs: () => farthest,
@@ -1836,7 +1760,7 @@ for (const [title, farthest, pings, ms] of [
     t.true(waited >= ms && waited < ms + 50, `${waited}`);
   });
 
-test.serial('if one hold expires before its job can start, the others are voided', async (t) => {
+test('if one hold expires before its job can start, the others are voided', async (t) => {
   const { quorate, world, live, recover } = forgetful();
   world.onPlace = () => {
     now += 400;
@@ -1850,7 +1774,7 @@ test.serial('if one hold expires before its job can start, the others are voided
   t.is(live.size, 0);
 });
 
-test.serial('a limited number of jobs wait for a void that hangs, and share it', async (t) => {
+test('a limited number of jobs wait for a void that hangs, and share it', async (t) => {
   const client = forgetful();
   const { quorate, world, voids } = client;
   await orphan(client);
@@ -1867,18 +1791,15 @@ test.serial('a limited number of jobs wait for a void that hangs, and share it',
   t.is(voids().length, before + 1);
 });
 
-test.serial(
-  'waiting for a void does not make the next hold time out, and leave another orphan',
-  async (t) => {
-    const client = forgetful();
-    await orphan(client);
-    client.world.fault = null;
-    client.world.latencyMs = 300;
-    t.is(await later(client.quorate.withHold('a', 1, {}, () => 'done')), 'done');
-  },
-);
+test('waiting for a void does not make the next hold time out, and leave another orphan', async (t) => {
+  const client = forgetful();
+  await orphan(client);
+  client.world.fault = null;
+  client.world.latencyMs = 300;
+  t.is(await later(client.quorate.withHold('a', 1, {}, () => 'done')), 'done');
+});
 
-test.serial('holds that may never have been placed neither displace nor delay one that was', async (t) => {
+test('holds that may never have been placed neither displace nor delay one that was', async (t) => {
   const voided: string[] = [];
   const holds = { void: async ({ id }: HoldRef) => void voided.push(id) };
   const settlements = new Settlements(holds as never, undefined as never, 500);
@@ -1904,7 +1825,7 @@ async function unbilled(id?: string) {
   return { ...client, failures };
 }
 
-test.serial('a commit is retried through an outage of almost an hour, and flush waits for it', async (t) => {
+test('a commit is retried through an outage of almost an hour, and flush waits for it', async (t) => {
   for (const id of [undefined, 'job']) {
     const { quorate, world, live, failures } = await unbilled(id);
     const flushed = quorate.flush().then(() => live.size);
@@ -1915,7 +1836,7 @@ test.serial('a commit is retried through an outage of almost an hour, and flush 
   }
 });
 
-test.serial('a failing commit is reported while it can be repeated, and is still retried', async (t) => {
+test('a failing commit is reported while it can be repeated, and is still retried', async (t) => {
   const minutesLeft: number[] = [];
   const { quorate, world, live, fail } = forgetful({
     onCommitFailed: ({ repeatBy }) => minutesLeft.push(Math.round((Number(repeatBy) - Date.now()) / 60_000)),
@@ -1930,7 +1851,7 @@ test.serial('a failing commit is reported while it can be repeated, and is still
   t.deepEqual([live.size, minutesLeft.length], [0, 1]);
 });
 
-test.serial('a commit is given up after an hour, and the application learns of it once', async (t) => {
+test('a commit is given up after an hour, and the application learns of it once', async (t) => {
   const { quorate, sent, failures, recover } = await unbilled();
   const flushed = quorate.flush();
   pass(SETTLE_RETRY_MS);
@@ -1941,7 +1862,7 @@ test.serial('a commit is given up after an hour, and the application learns of i
   t.deepEqual([failures.sort(), sent.length], [['a 7 outcome-unknown', 'b 7 outcome-unknown'], length]);
 });
 
-test.serial('a flush that is aborted gives up the pending commits, and reports them', async (t) => {
+test('a flush that is aborted gives up the pending commits, and reports them', async (t) => {
   const { quorate, failures, recover } = await unbilled();
   const deadline = new AbortController();
   setTimeout(() => deadline.abort(), 3_000);
@@ -1952,7 +1873,7 @@ test.serial('a flush that is aborted gives up the pending commits, and reports t
   t.is(failures.length, 2);
 });
 
-slowTest(
+fullTest(
   'if commits fail while holds succeed, new jobs are turned away, and no commit is dropped',
   async (t) => {
     const { quorate, world, live } = forgetful();
@@ -1968,63 +1889,60 @@ slowTest(
   },
 );
 
-test.serial(
-  'a call has read all of its arguments when it returns, so the caller can reuse them',
-  async (t) => {
-    const client = forgetful();
-    const { quorate, world } = client;
-    const late: string[] = [];
-    let hasReturned = false;
-    const lent = <T>(value: T): T => {
-      if (typeof value !== 'object' || value === null) return value;
-      const get = (target: object, field: string | symbol) => {
-        if (hasReturned) late.push(String(field));
-        return lent(Reflect.get(target, field));
-      };
-      return new Proxy<T & object>(value, { get });
+test('a call has read all of its arguments when it returns, so the caller can reuse them', async (t) => {
+  const client = forgetful();
+  const { quorate, world } = client;
+  const late: string[] = [];
+  let hasReturned = false;
+  const lent = <T>(value: T): T => {
+    if (typeof value !== 'object' || value === null) return value;
+    const get = (target: object, field: string | symbol) => {
+      if (hasReturned) late.push(String(field));
+      return lent(Reflect.get(target, field));
     };
-    const bounds = lent({ max: 5, limits: [{ max: 5, window: 1_000 }] });
-    const [hold, both, key] = [
-      lent({ name: 'a', id: 'h' }),
-      lent(charges('a', 'b')),
-      lent({ retention: 120_000 }),
-    ];
-    const faults = [
-      null,
-      problem(409, 'request-aborted', 'refused'),
-      problem(409, 'hold-ended', 'refused'),
-      (one: Sent) =>
-        one.method === 'GET'
-          ? Response.json({ policy: 'p', assignment: null })
-          : problem(405, 'method-not-allowed', 'not-counted')(one),
-    ];
-    for (const call of [
-      () => quorate.withHold('a', 1, bounds, () => {}),
-      () => quorate.withHolds(both, lent({ reportTo: ['a'] }), ({ report }) => report(1)),
-      () => quorate.add('a', 1, bounds),
-      () => quorate.addAll(both, key),
-      () => quorate.hold('a', 1, bounds),
-      () => quorate.holdAll(both, key),
-      () => quorate.setPlan('a', lent({ plan: 'pro', warn: ['80%'] }), key),
-      () => quorate.commit(hold),
-      () => quorate.void(hold),
-      () => quorate.extend(hold),
-      () => quorate.getHold(hold),
-      () => quorate.resize(hold, 1),
-    ])
-      for (const fault of faults) {
-        await orphan(client);
-        [world.fault, world.latencyMs, hasReturned] = [fault, 50, false];
-        const result = call();
-        hasReturned = true;
-        await later(Promise.allSettled([result]));
-        t.deepEqual(late.splice(0), [], String(call));
-      }
-    await client.recover();
-  },
-);
+    return new Proxy<T & object>(value, { get });
+  };
+  const bounds = lent({ max: 5, limits: [{ max: 5, window: 1_000 }] });
+  const [hold, both, key] = [
+    lent({ name: 'a', id: 'h' }),
+    lent(charges('a', 'b')),
+    lent({ retention: 120_000 }),
+  ];
+  const faults = [
+    null,
+    problem(409, 'request-aborted', 'refused'),
+    problem(409, 'hold-ended', 'refused'),
+    (one: Sent) =>
+      one.method === 'GET'
+        ? Response.json({ policy: 'p', assignment: null })
+        : problem(405, 'method-not-allowed', 'not-counted')(one),
+  ];
+  for (const call of [
+    () => quorate.withHold('a', 1, bounds, () => {}),
+    () => quorate.withHolds(both, lent({ reportTo: ['a'] }), ({ report }) => report(1)),
+    () => quorate.add('a', 1, bounds),
+    () => quorate.addAll(both, key),
+    () => quorate.hold('a', 1, bounds),
+    () => quorate.holdAll(both, key),
+    () => quorate.setPlan('a', lent({ plan: 'pro', warn: ['80%'] }), key),
+    () => quorate.commit(hold),
+    () => quorate.void(hold),
+    () => quorate.extend(hold),
+    () => quorate.getHold(hold),
+    () => quorate.resize(hold, 1),
+  ])
+    for (const fault of faults) {
+      await orphan(client);
+      [world.fault, world.latencyMs, hasReturned] = [fault, 50, false];
+      const result = call();
+      hasReturned = true;
+      await later(Promise.allSettled([result]));
+      t.deepEqual(late.splice(0), [], String(call));
+    }
+  await client.recover();
+});
 
-test.serial("a job's live hold is voided ahead of older holds in doubt", async (t) => {
+test("a job's live hold is voided ahead of older holds in doubt", async (t) => {
   const { quorate, live, fail, recover, voids } = forgetful();
   const id = await later(
     quorate.withHold('a', 1, {}, async ({ id, report }) => {
@@ -2052,7 +1970,7 @@ async function withFrozenNode(respond: Responder, options: Partial<QuorateOption
 }
 
 for (const code of ['too-many-keys', 'disk-full', 'unavailable'])
-  test.serial(`one call's ${code} does not send the others to a frozen node`, async (t) => {
+  test(`one call's ${code} does not send the others to a frozen node`, async (t) => {
     const { quorate } = await withFrozenNode((one) =>
       (one.key === '' ? counted : problem(503, code, 'unknown'))(one),
     );
@@ -2094,7 +2012,7 @@ function watchOf(t: ExecutionContext, quorate: Quorate, name = 'seats') {
   return async () => (await states.next()).value?.value;
 }
 
-test.serial('a slow consumer of a watch gets the latest value, even after a long pause', async (t) => {
+test('a slow consumer of a watch gets the latest value, even after a long pause', async (t) => {
   const { respond, increment, streams } = watchedCounter();
   const { quorate, sent } = scripted(respond);
   const next = watchOf(t, quorate);
@@ -2113,7 +2031,7 @@ test.serial('a slow consumer of a watch gets the latest value, even after a long
   t.is(new Set(sent.map(hostOf)).size, 1, 'the node is not to blame');
 });
 
-test.serial('a watch leaves a node that hangs, even without time for a second attempt', async (t) => {
+test('a watch leaves a node that hangs, even without time for a second attempt', async (t) => {
   const { respond, increment, streams } = watchedCounter();
   let hung = '';
   const { quorate, sent } = scripted((one) => (hostOf(one) === hung ? silent : respond)(one), {
@@ -2130,7 +2048,7 @@ test.serial('a watch leaves a node that hangs, even without time for a second at
   t.is(await later(value), 2n);
 });
 
-test.serial('watches connect a few at a time, and wait for as long as others succeed', async (t) => {
+test('watches connect a few at a time, and wait for as long as others succeed', async (t) => {
   const { respond } = watchedCounter();
   let peak = 0;
   const slow: Responder = (one) => {
@@ -2145,20 +2063,17 @@ test.serial('watches connect a few at a time, and wait for as long as others suc
   t.deepEqual([peak, sent.length], [MAX_CONNECTING_WATCHES, values.length]);
 });
 
-test.serial(
-  'watches that are stuck at a hung node do not use up the time of those behind them',
-  async (t) => {
-    const { respond } = watchedCounter();
-    const { quorate } = scripted((one) => (hostOf(one) === 'a' ? silent : respond)(one), { timeout: 500 });
-    const values = Array.from({ length: 6 * MAX_CONNECTING_WATCHES }, (_, at) =>
-      watchOf(t, quorate, `c${at}`)(),
-    );
-    const results = await later(Promise.allSettled(values));
-    t.is(results.filter(({ status }) => status === 'rejected').length, MAX_CONNECTING_WATCHES);
-  },
-);
+test('watches that are stuck at a hung node do not use up the time of those behind them', async (t) => {
+  const { respond } = watchedCounter();
+  const { quorate } = scripted((one) => (hostOf(one) === 'a' ? silent : respond)(one), { timeout: 500 });
+  const values = Array.from({ length: 6 * MAX_CONNECTING_WATCHES }, (_, at) =>
+    watchOf(t, quorate, `c${at}`)(),
+  );
+  const results = await later(Promise.allSettled(values));
+  t.is(results.filter(({ status }) => status === 'rejected').length, MAX_CONNECTING_WATCHES);
+});
 
-test.serial('a busy event loop does not make a watch give up on its node', async (t) => {
+test('a busy event loop does not make a watch give up on its node', async (t) => {
   const { respond } = watchedCounter();
   const { promise, resolve } = Promise.withResolvers<void>();
   const { quorate, sent } = scripted((one) => promise.then(() => respond(one)));
@@ -2171,25 +2086,22 @@ test.serial('a busy event loop does not make a watch give up on its node', async
 
 const atWatchLimit = problem(503, 'unavailable', 'not-counted', { detail: 'too many watchers' });
 
-test.serial(
-  'queued watches can be aborted, and fail in time with the reason of a node that responds',
-  async (t) => {
-    const { quorate } = scripted((one) => (hostOf(one) === 'a' ? atWatchLimit : failed('ECONNREFUSED'))(one));
-    const from = now;
-    const failures = Array.from({ length: 3 * MAX_CONNECTING_WATCHES }, (_, at) =>
-      t.throwsAsync(watchOf(t, quorate, `c${at}`), { code: 'no-response', message: /too many watchers/ }),
-    );
-    const controller = new AbortController();
-    const aborted = quorate.watch('seats', { signal: controller.signal }).next();
-    await later(sleep(1));
-    controller.abort();
-    t.deepEqual([(await later(aborted)).done, now - from], [true, 1]);
-    await later(Promise.all(failures));
-    t.true(now - from <= TIMEOUT_MS, `${now - from}`);
-  },
-);
+test('queued watches can be aborted, and fail in time with the reason of a node that responds', async (t) => {
+  const { quorate } = scripted((one) => (hostOf(one) === 'a' ? atWatchLimit : failed('ECONNREFUSED'))(one));
+  const from = now;
+  const failures = Array.from({ length: 3 * MAX_CONNECTING_WATCHES }, (_, at) =>
+    t.throwsAsync(watchOf(t, quorate, `c${at}`), { code: 'no-response', message: /too many watchers/ }),
+  );
+  const controller = new AbortController();
+  const aborted = quorate.watch('seats', { signal: controller.signal }).next();
+  await later(sleep(1));
+  controller.abort();
+  t.deepEqual([(await later(aborted)).done, now - from], [true, 1]);
+  await later(Promise.all(failures));
+  t.true(now - from <= TIMEOUT_MS, `${now - from}`);
+});
 
-test.serial('a node at its limit of watches keeps getting other calls', async (t) => {
+test('a node at its limit of watches keeps getting other calls', async (t) => {
   const responses = [atWatchLimit, watchedCounter().respond];
   const { quorate, sent } = scripted((one) => (responses.shift() ?? counted)(one));
   await later(watchOf(t, quorate)());
@@ -2198,7 +2110,7 @@ test.serial('a node at its limit of watches keeps getting other calls', async (t
   t.is(written, full);
 });
 
-test.serial('aborting a watch does not count as a failure of its node', async (t) => {
+test('aborting a watch does not count as a failure of its node', async (t) => {
   const { quorate, sent } = scripted((one) => (one.method === 'GET' ? silent : counted)(one));
   const controller = new AbortController();
   const next = quorate.watch('seats', { signal: controller.signal }).next();
@@ -2209,7 +2121,7 @@ test.serial('aborting a watch does not count as a failure of its node', async (t
   t.deepEqual([sent.length, new Set(sent.map(hostOf)).size], [2, 1]);
 });
 
-test.serial('a call without time for a second attempt does not probe a node that has failed', async (t) => {
+test('a call without time for a second attempt does not probe a node that has failed', async (t) => {
   const { quorate, sent } = await withFrozenNode(counted, { timeout: 500 });
   pass(COOLDOWN_MS + 1);
   for (const name of 'uvwxyz') await later(quorate.add(name));
@@ -2221,7 +2133,7 @@ test.serial('a call without time for a second attempt does not probe a node that
 });
 
 for (const failures of [1, 2, 3])
-  test.serial(`a report tries each node once, although ${failures} use up its timeout`, async (t) => {
+  test(`a report tries each node once, although ${failures} use up its timeout`, async (t) => {
     const hosts: string[] = [];
     const respond: Responder = async (one) => {
       if (one.url.endsWith('/livez')) return counted(one);
@@ -2243,7 +2155,7 @@ for (const [what, call] of [
   const lacksPlan: Responder = (one) =>
     (one.method === 'GET' ? counted : problem(503, 'plan-unknown', 'unknown'))(one);
 
-  test.serial(`${what} frees its slots once no healthy node has the plan`, async (t) => {
+  test(`${what} frees its slots once no healthy node has the plan`, async (t) => {
     for (const [{ quorate, sent }, attempts] of [
       [scripted(lacksPlan), 3],
       [scripted(lacksPlan, { nodes: ['http://balancer'] }), PLAN_ATTEMPTS],
@@ -2256,28 +2168,24 @@ for (const [what, call] of [
 }
 
 for (const isEarlier of [true, false])
-  test.serial(
-    `the only node with the plan is asked after it failed ${isEarlier ? 'long ago' : 'this call'}`,
-    async (t) => {
-      for (const host of 'abc') {
-        let hasFailed = false;
-        const { quorate } = scripted((one) => {
-          if (hostOf(one) !== host) return problem(503, 'plan-unknown', 'unknown')(one);
-          if (hasFailed)
-            return Response.json({ counters: [] }, { headers: { 'Counter-Outcome': 'counted' } });
-          hasFailed = true;
-          return failed(isEarlier ? 'ECONNREFUSED' : 'ECONNRESET')(one);
-        });
-        const call = () => later(quorate.addAll([{ name: 'new', amount: 1 }]));
-        if (isEarlier) await t.throwsAsync(call(), { instanceOf: NotCounted });
-        pass(COOLDOWN_MS + 1);
-        await t.notThrowsAsync(call(), host);
-      }
-    },
-  );
+  test(`the only node with the plan is asked after it failed ${isEarlier ? 'long ago' : 'this call'}`, async (t) => {
+    for (const host of 'abc') {
+      let hasFailed = false;
+      const { quorate } = scripted((one) => {
+        if (hostOf(one) !== host) return problem(503, 'plan-unknown', 'unknown')(one);
+        if (hasFailed) return Response.json({ counters: [] }, { headers: { 'Counter-Outcome': 'counted' } });
+        hasFailed = true;
+        return failed(isEarlier ? 'ECONNREFUSED' : 'ECONNRESET')(one);
+      });
+      const call = () => later(quorate.addAll([{ name: 'new', amount: 1 }]));
+      if (isEarlier) await t.throwsAsync(call(), { instanceOf: NotCounted });
+      pass(COOLDOWN_MS + 1);
+      await t.notThrowsAsync(call(), host);
+    }
+  });
 
 for (const code of ['too-many-keys', 'disk-full'])
-  test.serial(`${code} does not count as a failure of the node`, async (t) => {
+  test(`${code} does not count as a failure of the node`, async (t) => {
     const responses = [problem(503, code, 'unknown')];
     const { quorate, sent } = scripted((one) => (responses.shift() ?? counted)(one));
     await later(quorate.add('seats'));

@@ -215,7 +215,7 @@ test('a request to a closed port is reported as not sent', async (t) => {
   }
 });
 
-test.serial('a response that arrived while the event loop was blocked does not time out', async (t) => {
+test('a response that arrived while the event loop was blocked does not time out', async (t) => {
   const { quorate, sent } = scripted(
     () =>
       new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** Records the data directories of a cluster of three, with the answers that its own release gave. stored-data.test.ts opens them. */
+/** Records the data directories of a cluster of three, with the answers that its own release gave. stored-data.system.test.ts opens them. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, globSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-/** Compares what each kind declares with what its `apply` does. scripts.test.ts does that for `inScript`. */
+/** Compares what each kind declares with what its `apply` does. scripts.slow.test.ts does that for `inScript`. */
 
 import { ok } from 'node:assert/strict';
 import test from 'ava';

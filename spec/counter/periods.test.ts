@@ -191,7 +191,7 @@ test('history adds up to what was counted, whatever resets the counter', async (
     );
     t.is(billed, counted + 6n * BigInt(committed.size));
   });
-  await fc.assert(property, { numRuns: 20, seed: 1, endOnFailure: true });
+  await fc.assert(property, { numRuns: 20, endOnFailure: true });
 });
 
 test('a year of monthly history adds less than 150 bytes to a state', (t) => {
@@ -242,5 +242,5 @@ test("an origin gets the proposer's results from a summary of the closed periods
       value = full.value;
     }
   });
-  await fc.assert(property, { numRuns: 30, seed: 1 });
+  await fc.assert(property, { numRuns: 30 });
 });

@@ -84,7 +84,7 @@ export async function failsItsScript({ name, test: [file, title] }: TestedMutant
   const patch = `--node-arguments=--import=${new URL('./patched.ts', import.meta.url).href}`;
   const ava = ['node_modules/.bin/ava', `spec/${file}`, '--tap', '--match', `${title}*`, patch];
   // Without a tier, ava can select any file.
-  const env = { ...process.env, QUORATE_MUTANT: name, QUORATE_TESTS: undefined, QUORATE_SHARE: undefined };
+  const env = { ...process.env, QUORATE_MUTANT: name, QUORATE_TESTS: undefined };
   const { stdout } = await promisify(execFile)(process.execPath, ava, { cwd: root, env }).catch(
     (failure: { readonly stdout: string }) => failure,
   );

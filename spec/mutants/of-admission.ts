@@ -7,8 +7,8 @@ import { mutate, type TestedMutant } from './mutant.ts';
 
 type AdmissionMutant = Omit<TestedMutant, 'breaks'>;
 
-const REPAIR = 'consensus/membership/repair.test.ts';
-const REPAIR_ON_DISK = 'consensus/store/repair/repair.test.ts';
+const REPAIR = 'consensus/membership/repair.slow.test.ts';
+const REPAIR_ON_DISK = 'consensus/store/repair/repair.system.test.ts';
 
 const REPAIR_MUTANTS: readonly AdmissionMutant[] = [
   {
@@ -83,21 +83,24 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
     file: 'consensus/membership/admission.ts',
     from: 'id !== current?.self) moved(hello);',
     to: 'false) moved(hello);',
-    test: ['cluster/moves.test.ts', 'a node that restarts with a new address'],
+    test: ['cluster/moves.system.test.ts', 'a node that restarts with a new address'],
   },
   {
     name: 'admission: a second process for a node is admitted without clone detection',
     file: 'consensus/membership/admission.ts',
     from: 'if (!cloneDetector.isAlone(hello))',
     to: 'if (false)',
-    test: ['consensus/membership/changes.test.ts', 'a clone is rejected even by a node that is partitioned'],
+    test: [
+      'consensus/membership/changes.slow.test.ts',
+      'a clone is rejected even by a node that is partitioned',
+    ],
   },
   {
     name: 'admission: an older incarnation of a store is admitted',
     file: 'consensus/cluster/instance.ts',
     from: 'if (isSame || claimed.incarnation > known.incarnation)',
     to: 'if (true)',
-    test: ['consensus/membership/changes.test.ts', 'once a clone has taken over'],
+    test: ['consensus/membership/changes.slow.test.ts', 'once a clone has taken over'],
   },
   {
     name: 'admission: a store that is missing writes known to its peers is admitted',
@@ -105,7 +108,7 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
     from: 'if (position <= own)',
     to: 'if (true)',
     test: [
-      'cluster/admission.test.ts',
+      'cluster/admission.system.test.ts',
       'a node on an old copy of its data is rejected even if the copy was started more often',
     ],
   },
@@ -121,7 +124,7 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
     file: 'consensus/cluster/instance.ts',
     from: 'return lostStore(known.identity, claimed.identity);',
     to: 'return null;',
-    test: ['consensus/membership/changes.test.ts', 'a rejected node that has voted'],
+    test: ['consensus/membership/changes.slow.test.ts', 'a rejected node that has voted'],
   },
   {
     name: 'admission: only a listed peer can reject a store',
@@ -142,14 +145,14 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
     file: 'consensus/membership/bootstrap.ts',
     from: 'return hasVotes(this.#store) ?',
     to: 'return false ?',
-    test: ['consensus/membership/changes.test.ts', 'a rejected node that has voted'],
+    test: ['consensus/membership/changes.slow.test.ts', 'a rejected node that has voted'],
   },
   {
     name: 'admission: a new node accepts a configuration that includes a node from another cluster',
     file: 'consensus/membership/bootstrap.ts',
     from: '= foreignNode(node, others)',
     to: '= null',
-    test: ['cluster/admission.test.ts', 'posting the enlarged configuration to the joining node'],
+    test: ['cluster/admission.system.test.ts', 'posting the enlarged configuration to the joining node'],
   },
   {
     name: 'admission: an old machine makes a restored node reject itself',
@@ -157,7 +160,7 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
     from: 'if (hello.backup !== backup) return true;',
     to: '',
     test: [
-      'cluster/old-machine.test.ts',
+      'cluster/old-machine.system.test.ts',
       'an old machine does not stop a restored cluster that has had no write',
     ],
   },
@@ -167,7 +170,7 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
     from: '(isStranger || !this.#isAboutAnother(hello)) && hasVotes(store)',
     to: 'false',
     test: [
-      'cluster/old-machine.test.ts',
+      'cluster/old-machine.system.test.ts',
       'an old machine does not stop a cluster that was restored from the same',
     ],
   },
@@ -176,14 +179,14 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
     file: 'consensus/membership/admission.ts',
     from: 'backup === undefined || hello.known === null',
     to: 'hello.known === null',
-    test: ['cluster/old-machine.test.ts', 'two wiped nodes of a cluster and a startup script'],
+    test: ['cluster/old-machine.system.test.ts', 'two wiped nodes of a cluster and a startup script'],
   },
   {
     name: 'admission: an old machine adopts the configuration of the restored cluster',
     file: 'consensus/cluster/membership.ts',
     from: 'if (isSeparatedByRestore(membership, state))',
     to: 'if (false)',
-    test: ['cluster/old-machine.test.ts', 'an old machine of a cluster does not take its address'],
+    test: ['cluster/old-machine.system.test.ts', 'an old machine of a cluster does not take its address'],
   },
 ];
 

@@ -1,7 +1,7 @@
 import type { TestedMutant } from './mutant.ts';
 
 const [SWEEP, SWEEPER_TEST] = ['counter/ops/sweep.ts', 'service/api/sweeper.test.ts'];
-const [UNDONE, IMPORT_TEST] = ['counter/entries/undone.ts', 'app/cli/bring-back.test.ts'];
+const [UNDONE, IMPORT_TEST] = ['counter/entries/undone.ts', 'app/cli/bring-back.slow.test.ts'];
 
 export const SWEEP_MUTANTS: readonly TestedMutant[] = [
   {

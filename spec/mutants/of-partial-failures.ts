@@ -67,7 +67,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/transport/mesh.ts',
     from: 'if (isReopened && ',
     to: 'if (false && ',
-    test: ['consensus/transport/mesh.test.ts', 'a node counts as slow if'],
+    test: ['consensus/transport/mesh.slow.test.ts', 'a node counts as slow if'],
   },
   {
     name: 'a tunnel continues after a lost segment',
@@ -75,7 +75,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/transport/tunnel.ts',
     from: 'sequence !== this.#received',
     to: 'sequence === null',
-    test: ['consensus/transport/mesh.test.ts', 'a tunnel that loses a segment'],
+    test: ['consensus/transport/mesh.slow.test.ts', 'a tunnel that loses a segment'],
   },
   {
     name: 'a tunnel skips admission',
@@ -83,7 +83,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/transport/tunnel.ts',
     from: '!this.#options.admits(theirs)',
     to: 'false',
-    test: ['consensus/transport/mesh.test.ts', 'a peer that either end rejects'],
+    test: ['consensus/transport/mesh.slow.test.ts', 'a peer that either end rejects'],
   },
   {
     name: 'a busy leader counts as slow',
@@ -91,7 +91,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/transport/prober.ts',
     from: 'WORK_ALLOWANCE * (work',
     to: '0 * (work',
-    test: ['consensus/transport/mesh.test.ts', 'a leader whose turns are long'],
+    test: ['consensus/transport/mesh.slow.test.ts', 'a leader whose turns are long'],
   },
   {
     name: 'degraded leaders are replaced without end',
@@ -99,7 +99,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/election.ts',
     from: '&& !isTolerated ',
     to: '',
-    test: ['consensus/transport/mesh.test.ts', 'leadership stops moving'],
+    test: ['consensus/transport/mesh.slow.test.ts', 'leadership stops moving'],
   },
   {
     name: 'a page in flight is requested again',
@@ -107,7 +107,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/cluster/environment.ts',
     from: 'dueAt + this.network.echoAge(node)',
     to: 'dueAt',
-    test: ['consensus/transport/mesh.test.ts', 'a catch-up over narrow links'],
+    test: ['consensus/transport/mesh.slow.test.ts', 'a catch-up over narrow links'],
   },
   {
     name: 'the commit timeout ignores distance',
@@ -115,7 +115,10 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/cluster/environment.ts',
     from: 'Math.max(COMMIT_TIMEOUT_TICKS, this.minTimeout)',
     to: 'COMMIT_TIMEOUT_TICKS',
-    test: ['simulation/far-nodes.test.ts', 'no request for a hot counter times out with round trips of 380'],
+    test: [
+      'simulation/far-nodes.slow.test.ts',
+      'no request for a hot counter times out with round trips of 380',
+    ],
   },
   {
     name: 'a timeout falls at once with the distance',
@@ -131,7 +134,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'service/api/recovery.ts',
     from: '2 * minTimeout()',
     to: '0',
-    test: ['simulation/far-nodes.test.ts', 'recovery gives a distant coordinator'],
+    test: ['simulation/far-nodes.slow.test.ts', 'recovery gives a distant coordinator'],
   },
   {
     name: 'the retry timeout ignores the farthest node',
@@ -139,7 +142,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/cluster/environment.ts',
     from: 'RETRY_ROUND_TRIPS * this.farthest',
     to: '0',
-    test: ['simulation/far-nodes.test.ts', 'a read waits for the farthest node'],
+    test: ['simulation/far-nodes.slow.test.ts', 'a read waits for the farthest node'],
   },
   {
     name: "a reservation ignores its origin's distance",
@@ -147,7 +150,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/cluster/environment.ts',
     from: ' + RESERVATION_ROUND_TRIPS * distance',
     to: '',
-    test: ['simulation/far-nodes.test.ts', "scripts don't starve at 120"],
+    test: ['simulation/far-nodes.slow.test.ts', "scripts don't starve at 120"],
   },
   {
     name: "a link's timeout ignores its distance",
@@ -155,7 +158,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/transport/timings.ts',
     from: 'timings.heartbeatTimeout + extra',
     to: 'timings.heartbeatTimeout',
-    test: ['simulation/far-nodes.test.ts', 'a distant link survives'],
+    test: ['simulation/far-nodes.slow.test.ts', 'a distant link survives'],
   },
   {
     name: "a counter's backlog is not shed",
@@ -163,7 +166,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/batching/batcher.ts',
     from: 'shed(lane, sent, this.#batching(), environment)',
     to: '[]',
-    test: ['simulation/far-nodes.test.ts', 'a flood of keyed writes'],
+    test: ['simulation/far-nodes.slow.test.ts', 'a flood of keyed writes'],
   },
   {
     name: 'an operation is shed after it was sent',
@@ -211,6 +214,6 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/paxos/read-round.ts',
     from: "isEager ? 'majority' : 'responsive'",
     to: "'responsive'",
-    test: ['simulation/far-nodes.test.ts', 'a read waits for the farthest node'],
+    test: ['simulation/far-nodes.slow.test.ts', 'a read waits for the farthest node'],
   },
 ];

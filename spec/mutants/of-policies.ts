@@ -236,7 +236,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/snapshots.ts',
     from: 'this.#options.term()?.lastProposed',
     to: 'commitPoint',
-    test: ['consensus/sync/purge.test.ts', 'a renewal in flight'],
+    test: ['consensus/sync/purge.slow.test.ts', 'a renewal in flight'],
   },
   {
     name: 'finalizing ignores a higher ballot',
@@ -263,7 +263,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/limits/moves.ts',
     from: 'period.ends - 1',
     to: 'now',
-    test: ['billing/plan-changes.test.ts', 'a period whose end is moved by a week'],
+    test: ['billing/plan-changes.system.test.ts', 'a period whose end is moved by a week'],
   },
   {
     name: 'a longer history leaves no gap',
@@ -271,7 +271,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/limits/retention.ts',
     from: 'periods <= old || periods === Infinity',
     to: 'true',
-    test: ['billing/complete-reports.test.ts', 'raising history'],
+    test: ['billing/complete-reports.system.test.ts', 'raising history'],
   },
   {
     name: 'a refund lowers a closed period',

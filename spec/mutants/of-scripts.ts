@@ -107,7 +107,7 @@ export const SCRIPTS_MUTANTS: readonly Mutant[] = inSimulation('scripts', [
   },
 ]);
 
-const NET_EFFECT_TEST = ['counter/scripts.test.ts', 'the net effect of any commands'] as const;
+const NET_EFFECT_TEST = ['counter/scripts.slow.test.ts', 'the net effect of any commands'] as const;
 
 /** These need values or commands that the simulation rarely or never has. */
 export const SCRIPTED_SCRIPTS_MUTANTS: readonly TestedMutant[] = [
@@ -117,7 +117,7 @@ export const SCRIPTED_SCRIPTS_MUTANTS: readonly TestedMutant[] = [
     file: IF_UNCHANGED,
     from: ' && endsAfterSet === expected.endsAfterSet',
     to: '',
-    test: ['counter/scripts.test.ts', 'if-unchanged is rejected after a change of the kind of TTL'],
+    test: ['counter/scripts.slow.test.ts', 'if-unchanged is rejected after a change of the kind of TTL'],
   },
   {
     name: 'the net effect of scripts omits an expiry in the past',

@@ -402,7 +402,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/catch-up.ts',
     from: "'counters' || page.after !== run.after || compareVotes(page.start, run.start) !== 0",
     to: "'counters' || page.after !== run.after",
-    test: ['consensus/sync/catch-up.test.ts', 'a page that answers a request from another start'],
+    test: ['consensus/sync/catch-up.slow.test.ts', 'a page that answers a request from another start'],
   },
   {
     name: 'a page whose purge point is above the target is used',
@@ -410,7 +410,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/catch-up.ts',
     from: 'compareVotes(page.purgePoint, target) <= 0 && ',
     to: '',
-    test: ['consensus/sync/catch-up.test.ts', 'a page whose purge point is above the target'],
+    test: ['consensus/sync/catch-up.slow.test.ts', 'a page whose purge point is above the target'],
   },
   {
     name: 'a page from a sender below the target is used',
@@ -418,7 +418,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/catch-up.ts',
     from: ' && compareVotes(target, page.commitPoint) <= 0',
     to: '',
-    test: ['consensus/sync/catch-up.test.ts', 'a page from a sender that is below the target'],
+    test: ['consensus/sync/catch-up.slow.test.ts', 'a page from a sender that is below the target'],
   },
   {
     name: 'only the first page decides on a full resync',
@@ -426,7 +426,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/catch-up.ts',
     from: 'const isFull = compareVotes(page.purgePoint, run.start) > 0;',
     to: 'const isFull = (run.isFull ??= compareVotes(page.purgePoint, run.start) > 0);',
-    test: ['consensus/sync/catch-up.test.ts', 'a purge between two pages'],
+    test: ['consensus/sync/catch-up.slow.test.ts', 'a purge between two pages'],
   },
   {
     name: 'a full resync skips records that are not on disk yet',
@@ -434,7 +434,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/catch-up.ts',
     from: 'engine.counters.unflushed(after || null, until)',
     to: '[]',
-    test: ['consensus/sync/catch-up.test.ts', 'a full resync also deletes a record'],
+    test: ['consensus/sync/catch-up.slow.test.ts', 'a full resync also deletes a record'],
   },
   {
     name: 'a record that is created behind the pages starts empty',
@@ -442,7 +442,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/paxos/replica.ts',
     from: 'const target = shared.passedTarget(this.name);',
     to: 'const target = null;',
-    test: ['consensus/sync/catch-up.test.ts', 'a delayed learn that arrives after its page'],
+    test: ['consensus/sync/catch-up.slow.test.ts', 'a delayed learn that arrives after its page'],
   },
   {
     name: 'a record without a chosen vote is never purged',
@@ -450,7 +450,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/purge.ts',
     from: 'chosen === null ||',
     to: 'chosen !== null &&',
-    test: ['consensus/sync/purge.test.ts', 'a record that holds only an abandoned promise'],
+    test: ['consensus/sync/purge.slow.test.ts', 'a record that holds only an abandoned promise'],
   },
   {
     name: 'a purge in flight deletes a counter that was written since',
@@ -458,7 +458,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/engine/engine.ts',
     from: 'this.groupCommit.adopt(loaded);',
     to: '',
-    test: ['consensus/sync/purge.test.ts', 'a counter that is written before the flush'],
+    test: ['consensus/sync/purge.slow.test.ts', 'a counter that is written before the flush'],
   },
   {
     name: 'a counter that is loaded while its purge is flushed still takes its record for stored',
@@ -466,7 +466,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/engine/group-commit.ts',
     from: 'loaded.forgetRecord();',
     to: '',
-    test: ['consensus/sync/purge.test.ts', 'a counter that is written before the flush'],
+    test: ['consensus/sync/purge.slow.test.ts', 'a counter that is written before the flush'],
   },
   {
     name: 'purging does not wait for a voter that is behind',
@@ -474,7 +474,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/purge.ts',
     from: 'time - last < this.#timeout',
     to: 'false',
-    test: ['consensus/sync/purge.test.ts', 'a voter that returns in time'],
+    test: ['consensus/sync/purge.slow.test.ts', 'a voter that returns in time'],
   },
   {
     name: 'a batch is acknowledged before the removal of its pending increments is durable',
@@ -506,7 +506,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/state/state.ts',
     from: '{ total, exists: true, ttl',
     to: '{ total, exists: total !== 0n, ttl',
-    test: ['consensus/sync/purge.test.ts', 'a counter whose increments add up to zero'],
+    test: ['consensus/sync/purge.slow.test.ts', 'a counter whose increments add up to zero'],
   },
   {
     name: 'a transfer omits the commit point',

@@ -141,7 +141,7 @@ export const SCRIPTED_TIME_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/closing.ts',
     from: 'if (failure === null) this.#finalized',
     to: 'this.#finalized',
-    test: ['consensus/sync/purge.test.ts', 'a ballot above the term'],
+    test: ['consensus/sync/purge.slow.test.ts', 'a ballot above the term'],
   },
   {
     name: 'a purge relies on the closed time of an earlier era',

@@ -69,7 +69,7 @@ export const MAX_ASSIGNMENT_BYTES = 8_192;
 export const MAX_CALENDAR_BYTES = 64;
 /**
  * The size of a state on 25 nodes with all of its parts at their limits. Nothing enforces it: it follows from the other
- * limits, as spec/counter/state-size.test.ts checks. An assignment, periods with history and credits add to it, and so can a backup
+ * limits, as spec/counter/state-size.slow.test.ts checks. An assignment, periods with history and credits add to it, and so can a backup
  * that was edited to have longer amounts.
  */
 export const MAX_STATE_BYTES = 160_000;

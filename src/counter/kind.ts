@@ -70,7 +70,7 @@ export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
 
 /**
  * An operation has such an effect only if it doesn't depend on meters, and changes nothing when it is rejected.
- * spec/counter/scripts.test.ts compares the declared effect of every kind with its `apply`.
+ * spec/counter/scripts.slow.test.ts compares the declared effect of every kind with its `apply`.
  */
 export interface ScriptEffect {
   /** `added` keeps the meters, `replaced` clears them, and `deleted` may also end holds. Amounts come from the result. */

@@ -1,4 +1,4 @@
-"""spec/client/billing/python.test.ts tests the billing table in real frameworks."""
+"""spec/client/billing/python.system.test.ts tests the billing table in real frameworks."""
 
 import asyncio
 import io

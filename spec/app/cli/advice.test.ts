@@ -25,7 +25,7 @@ async function start(t: ExecutionContext, options: Parameters<typeof serve>[1] =
   return { run, fails };
 }
 
-test.serial('errors name options and commands', async (t) => {
+test('errors name options and commands', async (t) => {
   const { run, fails } = await start(t);
   await fails('quota apples', /like --limit 1000\/month, unless the counter has a policy$/);
   await fails('add apples -1', /bound; got -1.*\n.*--min 0/);
@@ -40,7 +40,7 @@ test.serial('errors name options and commands', async (t) => {
   await fails('hold resize apples h 0', /run `quorate hold void`/);
 });
 
-test.serial('a missing token is explained by its variable', async (t) => {
+test('a missing token is explained by its variable', async (t) => {
   const { fails } = await start(t, { authenticator: new Authenticator(tokensOf(ALL)) });
   await fails('get apples', /requires a token\nSet QUORATE_TOKEN/);
   await fails('add apples', /requires a token; nothing was changed\nSet QUORATE_TOKEN/);

@@ -1,6 +1,6 @@
 /**
- * The fixture for everything above `execute`: the real `Service`, on a core of a `TestCluster`. Its store is in memory, and it
- * has no timers, so a busy machine can't make a request time out.
+ * The fixture for everything above `execute`: the real `Service`, on a core of a `TestCluster`. Its store is in memory, and its
+ * clock moves only when the test calls `service.clock.advance`, so a busy machine can't make a request time out.
  */
 
 import type { ServedNode } from '../../../src/app/node/served-node.ts';
@@ -16,6 +16,7 @@ import type { Api, NodeService } from '../../../src/service/api/service.ts';
 import type { PolicyMetrics } from '../../../src/service/statistics/policy-metrics.ts';
 import { operationsText } from '../../../src/service/trace/events.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
+import { FakeClock, START_TIME } from '../../fake-clock.ts';
 
 const MAX_TICKS_PER_REQUEST = 1_000;
 
@@ -34,7 +35,7 @@ export interface Call {
 export type Intercept = (call: Call) => void;
 
 /** A member of `NodeService` replaces the real one, to report a state that would take a network or a huge store. */
-export interface TestServiceOptions extends Partial<NodeService> {
+export interface TestServiceOptions extends Partial<Omit<NodeService, 'clock'>> {
   readonly intercept?: Intercept;
   readonly policyMetrics?: PolicyMetrics;
   /** Defaults to a new cluster whose only node is 10.0.0.1. */
@@ -44,12 +45,13 @@ export interface TestServiceOptions extends Partial<NodeService> {
   /** Receives the events that the service logs, such as the audit trail of writes. */
   readonly serviceLog?: Log;
   /** The time of the default cluster, in Unix milliseconds. By default it stands still, so that no TTL runs down. */
-  readonly clock?: { readonly now: number };
+  readonly clock?: { now: number };
   /** By default, the cluster ticks while a request waits for it. With this, only the test makes it tick. */
   readonly ticksManually?: boolean;
 }
 
 export class TestService extends Service<ServedNode> {
+  declare readonly clock: FakeClock;
   readonly cluster: TestCluster;
   /** The requests so far, in order, including those that were intercepted. */
   readonly calls: string[];
@@ -62,7 +64,7 @@ export class TestService extends Service<ServedNode> {
     const {
       intercept = (call: Call) => call.proceed(),
       node = '10.0.0.1',
-      clock = { now: Date.now() },
+      clock = { now: START_TIME },
       cluster = new TestCluster([node], { clock }),
       ticksManually = false,
       maxKeys = DEFAULT_MAX_ENTRIES,
@@ -72,6 +74,7 @@ export class TestService extends Service<ServedNode> {
     const calls: string[] = [];
     const settings = { keyRetention: MAX_RETENTION_MS, maxKeys };
     super(servedNode(cluster, node, calls), {
+      clock: new FakeClock(clock),
       settings,
       store: cluster.testNode(node).store,
       log: serviceLog,

@@ -74,7 +74,7 @@ for (const [error, limits, security] of [
   ['max number of clients reached', { ...UNLIMITED, limit: 0 }, OPEN],
   ['this port requires TLS', UNLIMITED, securityOf({ own })],
 ] as const) {
-  test.serial(`the node closes a Redis connection that stays open after "${error}"`, async (t) => {
+  test(`the node closes a Redis connection that stays open after "${error}"`, async (t) => {
     const enter = mock.method(ConnectionLimits.prototype, 'enter');
     mock.timers.enable({ apis: ['setTimeout'] });
     try {

@@ -7,7 +7,7 @@ function setUp(options: ThrottleOptions = {}) {
   return {
     lines,
     clock,
-    log: throttled((...line) => lines.push(line), { ...options, clock: () => clock.now }),
+    log: throttled((...line) => lines.push(line), { ...options, clock: { monotonic: () => clock.now } }),
   };
 }
 

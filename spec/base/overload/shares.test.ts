@@ -7,6 +7,7 @@ import { ConnectionLimits, SPARE_CONNECTIONS } from '../../../src/base/overload/
 import { OPEN } from '../../../src/base/security/security.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { plain } from '../../app/node/test-service.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ask, post, serve, TO_NODE_HTTP } from '../../protocols/http/harness.ts';
 import { serveResp } from '../../protocols/resp/harness.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
@@ -29,8 +30,8 @@ function arrive(clients: ConnectionLimits, remoteAddress: string) {
   return { socket, isServed: clients.enter(socket) };
 }
 
-test.serial('an address that keeps all connections busy must give up half of them to others', (t) => {
-  const clients = new ConnectionLimits(limitOf(100));
+test('an address that keeps all connections busy must give up half of them to others', (t) => {
+  const clients = new ConnectionLimits(limitOf(100), new FakeClock());
   const greedy = Array.from({ length: 200 }, () => arrive(clients, 'greedy').socket);
   for (const socket of greedy) clients.busy(socket);
   const others = Array.from({ length: 50 }, () => arrive(clients, 'other'));
@@ -41,17 +42,20 @@ test.serial('an address that keeps all connections busy must give up half of the
   t.false(others.some(({ socket }) => socket.destroyed));
 });
 
-test.serial('a health check does not abort requests from a proxy that holds all connections', (t) => {
-  const clients = new ConnectionLimits(limitOf(4));
+test('a health check does not abort requests from a proxy that holds all connections', (t) => {
+  const clients = new ConnectionLimits(limitOf(4), new FakeClock());
   const proxied = Array.from({ length: 4 }, () => arrive(clients, 'proxy').socket);
   for (const socket of proxied) clients.busy(socket);
   t.true(arrive(clients, 'probe').isServed);
   t.false(proxied.some(({ destroyed }) => destroyed));
 });
 
-test.serial('a connection that is closed or rejected at a limit is reported with its token', (t) => {
+test('a connection that is closed or rejected at a limit is reported with its token', (t) => {
   const dropped: unknown[] = [];
-  const clients = new ConnectionLimits({ ...limitOf(2), dropped: (token) => dropped.push(token) });
+  const clients = new ConnectionLimits(
+    { ...limitOf(2), dropped: (token) => dropped.push(token) },
+    new FakeClock(),
+  );
   const leaky = { name: 'leaky', rank: RANKS.service };
   const [first, second] = [arrive(clients, 'a').socket, arrive(clients, 'a').socket];
   t.true(clients.claim(first, leaky));
@@ -70,11 +74,14 @@ for (const [path, field] of [
   ['the fast path', 'X: y'],
   ['Koa', TO_NODE_HTTP],
 ] as const) {
-  test.serial(`a token is limited to half of the connections: ${path}`, async (t) => {
+  test(`a token is limited to half of the connections: ${path}`, async (t) => {
     const dropped: unknown[] = [];
     const { port } = await serve(t, {
       authenticator: new Authenticator(tokensOf(ALL)),
-      clients: new ConnectionLimits({ ...limitOf(4), dropped: (token) => dropped.push(token) }),
+      clients: new ConnectionLimits(
+        { ...limitOf(4), dropped: (token) => dropped.push(token) },
+        new FakeClock(),
+      ),
     });
     const add = async (token: string, expected: RegExp) => {
       const client = await connectRaw(t, port);
@@ -95,7 +102,7 @@ for (const [path, field] of [
   });
 }
 
-test.serial('a token is limited to half of the connections: Redis', async (t) => {
+test('a token is limited to half of the connections: Redis', async (t) => {
   const { client, connect } = await serveResp(t, {}, limitOf(2), OPEN, tokensOf(ALL));
   client.write('AUTH adder\r\nAUTH adder\r\n');
   await client.received('+OK\r\n+OK');
@@ -104,7 +111,7 @@ test.serial('a token is limited to half of the connections: Redis', async (t) =>
   t.regex(await second.received('PONG'), /^-ERR max number of clients reached.*-NOAUTH.*\+OK/s);
 });
 
-test.serial('a token is limited to half of the concurrent lists and sums', async (t) => {
+test('a token is limited to half of the concurrent lists and sums', async (t) => {
   let isLast = false;
   const { port } = await serve(t, {
     authenticator: new Authenticator(tokensOf(ALL)),

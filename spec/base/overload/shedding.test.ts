@@ -1,4 +1,4 @@
-/** How each protocol responds to a request that is shed. model.test.ts tests when that happens. */
+/** How each protocol responds to a request that is shed. model.slow.test.ts tests when that happens. */
 
 import { constants, type ServerHttp2Stream } from 'node:http2';
 import test from 'ava';

@@ -1,18 +1,19 @@
 import { RANKS } from '../../../src/base/limits.ts';
 import { Gate, type Ticket } from '../../../src/base/overload/gate.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
+import { FakeClock } from '../../fake-clock.ts';
+import { until } from '../../until.ts';
 
 /** The real gate, with a manual clock and a record of its tickets. */
 export class TestGate extends Gate {
   readonly tickets: Ticket[] = [];
   /** While this is set, it rejects every request at once. */
   isShedding = false;
-  readonly #clock: { now: number };
+  readonly #clock: FakeClock;
 
   /** By default, it lets in one request at a time. */
   constructor(ceiling = 1) {
-    const clock = { now: 0 };
-    super({ ceiling, now: () => clock.now });
+    const clock = new FakeClock();
+    super(clock, { ceiling });
     this.#clock = clock;
   }
 
@@ -33,7 +34,7 @@ export class TestGate extends Gate {
 
   /** Resolves once `count` requests have arrived in all. */
   requested(count: number): Promise<Ticket> {
-    return eventually('it has arrived', async () => this.tickets[count - 1] ?? null);
+    return until(() => this.tickets[count - 1]);
   }
 
   /** Takes all the room, until the result is called. */
@@ -49,7 +50,7 @@ export class TestGate extends Gate {
   }
 
   elapse(ms: number): void {
-    this.#clock.now += ms;
+    this.#clock.advance(ms);
     this.tick(() => ({ isCpuBound: false, travelMs: 0, parked: 0 }));
   }
 }

@@ -1,30 +1,22 @@
 import { connect, createServer } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import ava, { type ExecutionContext } from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { ConnectionLimits } from '../../../src/base/overload/connection-limits.ts';
 import { Scheduler, TimeSlice } from '../../../src/base/overload/scheduler.ts';
 import { ACCEPT_SLICES, ACCEPTS, acceptInBursts, nextTurn } from '../../../src/base/overload/turns.ts';
 import { bind } from '../../../src/base/security/listener.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { serveGrpc } from '../../protocols/grpc/serve.ts';
 import { serve } from '../../protocols/http/harness.ts';
 import { serveResp } from '../../protocols/resp/harness.ts';
 import { rawClient } from '../net/raw-client.ts';
 
-const test = ava.serial;
 /** Within the smallest default of net.core.somaxconn. */
 const BURST = 100;
-
-function stopClock(t: ExecutionContext) {
-  const clock = { now: performance.now() };
-  performance.now = () => clock.now;
-  t.teardown(() => void Reflect.deleteProperty(performance, 'now'));
-  return clock;
-}
 
 for (const [protocol, start] of Object.entries({ HTTP: serve, Redis: serveResp, gRPC: serveGrpc }))
   test(`a busy node accepts a burst of ${protocol} connections within a few turns (libuv/libuv#3696)`, async (t) => {
     const { port } = await start(t);
-    stopClock(t);
     const { enter } = ConnectionLimits.prototype;
     let [accepted, turns] = [0, 0];
     ConnectionLimits.prototype.enter = () => ++accepted > 0;
@@ -39,11 +31,13 @@ for (const [protocol, start] of Object.entries({ HTTP: serve, Redis: serveResp, 
   });
 
 test('requests wait while connections keep arriving, but not for long', async (t) => {
-  const clock = stopClock(t);
+  const clock = new FakeClock();
   const ran: string[] = [];
-  const slice = new TimeSlice(new Scheduler({ perConnection: 1, perTurn: 1 }), () => ran.push('request'));
+  const slice = new TimeSlice(new Scheduler({ perConnection: 1, perTurn: 1 }, clock), () =>
+    ran.push('request'),
+  );
   const server = createServer();
-  acceptInBursts(server);
+  acceptInBursts(server, clock);
   const accept = async () => {
     server.emit('connection');
     await setImmediate();
@@ -53,7 +47,7 @@ test('requests wait while connections keep arriving, but not for long', async (t
   nextTurn(() => ran.push('engine'));
   for (let count = 0; count < 5; count += 1) await accept();
   t.deepEqual(ran, []);
-  clock.now += ACCEPT_SLICES.first;
+  clock.advance(ACCEPT_SLICES.first);
   await accept();
   t.deepEqual(ran, ['request', 'engine']);
   await setImmediate();
@@ -62,16 +56,16 @@ test('requests wait while connections keep arriving, but not for long', async (t
 
 /** The turns of work during a burst in which every iteration of the event loop takes a whole slice. */
 async function turnsOfSlowBurst(t: ExecutionContext, onAccept = () => {}): Promise<number> {
-  const clock = stopClock(t);
+  const clock = new FakeClock();
   let [accepted, turns] = [0, 0];
   const server = createServer((socket) => {
     socket.destroy();
     accepted += 1;
     onAccept();
-    clock.now += ACCEPT_SLICES.first;
+    clock.advance(ACCEPT_SLICES.first);
   });
   t.teardown(() => void server.close());
-  const { port } = await bind(server, 0, '127.0.0.1');
+  const { port } = await bind(server, clock, 0, '127.0.0.1');
   for (let count = 0; count < BURST; count += 1) connect(port, '127.0.0.1').on('error', () => {});
   while (accepted < BURST) {
     await new Promise<void>(nextTurn);
@@ -92,16 +86,16 @@ test('in a reconnect storm, a lasting backlog gets no longer slices', async (t) 
 });
 
 test('a backlog is dropped only if it is old enough, and the port then accepts again', async (t) => {
-  const clock = stopClock(t);
+  const clock = new FakeClock();
   let served = 0;
   const server = createServer((socket) => {
     socket.end('served');
     if (++served !== 1 && served !== 5) return;
-    if (served === 5) clock.now += 200;
+    if (served === 5) clock.advance(200);
     ACCEPTS.drop(100);
   });
   t.teardown(() => void server.close());
-  const { port } = await bind(server, 0, '127.0.0.1');
+  const { port } = await bind(server, clock, 0, '127.0.0.1');
   const ask = () => rawClient(t, connect(port, '127.0.0.1')).closed();
   const replies = await Promise.all(Array.from({ length: 20 }, ask));
   t.is(replies.filter((reply) => reply === 'served').length, 5);
@@ -111,7 +105,7 @@ test('a backlog is dropped only if it is old enough, and the port then accepts a
 });
 
 test('urgent connections take every other place in the queue', async (t) => {
-  const scheduler = new Scheduler({ perConnection: 1, perTurn: 4 });
+  const scheduler = new Scheduler({ perConnection: 1, perTurn: 4 }, new FakeClock());
   const ran: string[] = [];
   const resume = (name: string) => () => {
     ran.push(name);

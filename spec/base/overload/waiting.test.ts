@@ -98,7 +98,7 @@ for (const [what, start, writes, success] of [
 const NAMES = ['a', 'b', 'c', 'd', 'e'];
 
 // Serial, because all work is postponed while the process accepts the connections of other tests.
-test.serial('Redis pipelines have one command at the gate, and take turns', async (t) => {
+test('Redis pipelines have one command at the gate, and take turns', async (t) => {
   const gate = new TestGate(100);
   const resume = gate.fill();
   const { service, connect } = await serveResp(t, { gate });

@@ -97,12 +97,14 @@ export class World {
     this.cluster = { ...CLUSTER, ...cluster };
     this.random = new SeededRandom(seed);
     this.#commitTimeout = Math.max(1_000, 16 * this.cluster.rttMs);
-    this.#gate = new TestedGate({
-      ceiling: this.cluster.ceiling,
-      now: () => this.now,
-      defer: (run) => this.#microtasks.push(run),
-      accepts: this.#accepts,
-    });
+    this.#gate = new TestedGate(
+      { monotonic: () => this.now },
+      {
+        ceiling: this.cluster.ceiling,
+        defer: (run) => this.#microtasks.push(run),
+        accepts: this.#accepts,
+      },
+    );
   }
 
   after(ms: number, run: () => void): void {

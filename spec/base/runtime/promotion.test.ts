@@ -45,7 +45,7 @@ for (const [what, request] of Object.entries<(id: number) => unknown>({
   'a guarded flush': () => watchdog.guard(Promise.resolve()).then(() => {}),
   'a name that comes and goes': (id) => [names.set(id.toFixed(), id), names.delete(id.toFixed())],
 }))
-  test.serial(`next to nothing of ${what} reaches the old generation`, async (t) => {
+  test(`next to nothing of ${what} reaches the old generation`, async (t) => {
     const bytes = await bytesPerRequest(request);
     t.log(`${bytes} bytes`);
     t.true(bytes < MAX_BYTES);

@@ -38,7 +38,7 @@ export async function testBilling(apps: Readonly<Record<string, App>>): Promise<
   });
   const nodes = cluster.nodes.map(({ url }) => url);
   for (const [name, app] of Object.entries(apps)) {
-    test.serial(`${name} checks and bills by the table`, async (t) => {
+    test(`${name} checks and bills by the table`, async (t) => {
       const running = await RunningApp.start(t, app, nodes, 'default');
       for (const row of ROWS)
         for (const one of row.cases)
@@ -47,7 +47,7 @@ export async function testBilling(apps: Readonly<Record<string, App>>): Promise<
       await checkRedirects(t, running);
       await checkDeploy(t, running, app);
     });
-    test.serial(`${name} lets the application decide what is billable`, async (t) => {
+    test(`${name} lets the application decide what is billable`, async (t) => {
       const running = await RunningApp.start(t, app, nodes, 'misses');
       for (const [status, headers, billed] of [
         [404, { 'Bill-Misses': 'yes' }, 1n],

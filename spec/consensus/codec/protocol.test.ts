@@ -136,7 +136,7 @@ for (const [what, decode, encoded, message] of [
 test('a received state stays encoded until it is used, so that a full inbox fits in memory', async (t) => {
   const reads = mock.method(ByteReader, 'ofLatin1').mock;
   t.teardown(() => reads.restore());
-  for (const vote of await fc.sample(arbitrary.vote, { seed: 1 })) {
+  for (const vote of await fc.sample(arbitrary.vote)) {
     const bytes = written((to) => codec.encodeVote(to, vote, BY_NAME));
     const received = codec.decodeVote(new ByteReader(bytes), BY_NAME);
     reads.resetCalls();

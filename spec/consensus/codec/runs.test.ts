@@ -60,7 +60,7 @@ test('a run keeps its bytes when the next one is encoded, and when its frame is 
     t.deepEqual([bytes, votes[0]?.vote.state.total], [record('a'), 5n]);
 });
 
-test.serial("a run's states stay encoded until they are used", (t) => {
+test("a run's states stay encoded until they are used", (t) => {
   const builds = mock.method(COUNTER_MACHINE, 'buildState').mock;
   t.teardown(() => builds.restore());
   const { votes } = received(frameOf(fields(record('a'), record('b'))));

@@ -1,4 +1,4 @@
-/** docs/internals/protocol.md, "Timeouts". spec/simulation/far-nodes.test.ts checks that they are long enough. */
+/** docs/internals/protocol.md, "Timeouts". spec/simulation/far-nodes.slow.test.ts checks that they are long enough. */
 import test from 'ava';
 import { COMMIT_TIMEOUT_TICKS } from '../../../src/base/limits.ts';
 import { NEW_VOTERS_TICKS, NodeEnvironment } from '../../../src/consensus/cluster/environment.ts';

@@ -1,11 +1,11 @@
 /** Nodes that start at an address that another node used before. */
 import test from 'ava';
-import { slowTest } from '../../extent.ts';
+import { fullTest } from '../../extent.ts';
 import { cut, heal, machines } from './machines.ts';
 
 const VALUE = '/counter/a/consistent_value';
 
-test.serial('two nodes swap their addresses, and swap them back', async (t) => {
+test('two nodes swap their addresses, and swap them back', async (t) => {
   const [a, b, c] = await machines(t, 3);
   for (let times = 0; times < 2; times += 1) {
     const [ofB, ofC] = [b.disk, c.disk];
@@ -18,7 +18,7 @@ test.serial('two nodes swap their addresses, and swap them back', async (t) => {
   }
 });
 
-slowTest(
+fullTest(
   'a replaced disk that turns up on another machine still delivers its pending increments',
   async (t) => {
     const [a, b, c, d] = await machines(t, 3);
@@ -35,7 +35,7 @@ slowTest(
   },
 );
 
-test.serial('a second lost disk at one address is noticed before the first is forgotten', async (t) => {
+test('a second lost disk at one address is noticed before the first is forgotten', async (t) => {
   const [a, b, c] = await machines(t, 3);
   for (const machine of [a, a, c, c]) {
     await machine.startOn();
@@ -45,18 +45,15 @@ test.serial('a second lost disk at one address is noticed before the first is fo
   }
 });
 
-test.serial(
-  'the wiped first node of a cluster that has grown does not start a second database',
-  async (t) => {
-    const [a, b, c] = await machines(t, 1);
-    t.regex(await a.configure([a, b, c]), /^200/);
-    await a.startOn();
-    // Its startup script runs before any peer connects.
-    await a.configure([a]);
-    await a.says('/readyz', /has lost its store/);
-    t.regex(await a.configure([a]), /^409 .* has lost its store/);
-    t.regex(await a.ask(VALUE), /^503/);
-    t.regex(await b.configure([a, b, c]), /^200/);
-    t.is(await a.ask(VALUE), '200 5');
-  },
-);
+test('the wiped first node of a cluster that has grown does not start a second database', async (t) => {
+  const [a, b, c] = await machines(t, 1);
+  t.regex(await a.configure([a, b, c]), /^200/);
+  await a.startOn();
+  // Its startup script runs before any peer connects.
+  await a.configure([a]);
+  await a.says('/readyz', /has lost its store/);
+  t.regex(await a.configure([a]), /^409 .* has lost its store/);
+  t.regex(await a.ask(VALUE), /^503/);
+  t.regex(await b.configure([a, b, c]), /^200/);
+  t.is(await a.ask(VALUE), '200 5');
+});

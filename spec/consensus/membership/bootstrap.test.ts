@@ -7,7 +7,7 @@ import { dials } from '../../../src/consensus/transport/hello.ts';
 import { eventually } from '../../../testbed/cluster/processes.ts';
 import { cut, type Machine, machines } from './machines.ts';
 
-test.serial('the first increments of a new cluster wait for its links', async (t) => {
+test('the first increments of a new cluster wait for its links', async (t) => {
   const [a, b, c] = await machines(t, 0);
   const add = async (node: typeof a) => {
     await node.configure([a, b, c]);
@@ -16,7 +16,7 @@ test.serial('the first increments of a new cluster wait for its links', async (t
   t.deepEqual(await Promise.all([a, b, c].map(add)), ['200', '200', '200']);
 });
 
-test.serial('so does the first increment after a restart, unless no majority responds', async (t) => {
+test('so does the first increment after a restart, unless no majority responds', async (t) => {
   const [a, b, c] = await machines(t, 3);
   await c.startOn(c.disk);
   t.is(await c.ask('/counter/a', '1'), '200 6');
@@ -26,7 +26,7 @@ test.serial('so does the first increment after a restart, unless no majority res
   t.is(await c.ask('/counter/a', '1'), '202 recorded');
 });
 
-test.serial('a node that has had a majority no longer waits for one', async (t) => {
+test('a node that has had a majority no longer waits for one', async (t) => {
   const [a, b, c] = await machines(t, 3);
   c.service?.tick();
   c.freeze();
@@ -35,7 +35,7 @@ test.serial('a node that has had a majority no longer waits for one', async (t) 
   t.is(await c.ask('/counter/a', '1'), '202 recorded');
 });
 
-test.serial('the node that restarts first waits for its links once a majority has sent hellos', async (t) => {
+test('the node that restarts first waits for its links once a majority has sent hellos', async (t) => {
   const [a, b, c] = await machines(t, 3);
   for (const node of [a, b, c]) await node.stop();
   await a.start();
@@ -54,20 +54,17 @@ test.serial('the node that restarts first waits for its links once a majority ha
   t.is(await result.finally(() => clearInterval(clock)), 'counted');
 });
 
-test.serial(
-  'a node that was configured before its peers started contacts the first one at once',
-  async (t) => {
-    const [a, b, c] = await machines(t, 0);
-    for (const node of [b, c]) await node.stop();
-    a.freeze();
-    await a.configure([a, b, c]);
-    t.regex(await a.ask('/counter/a', '1'), /^503 .*no peer has responded/);
-    await b.start();
-    b.freeze();
-    await b.configure([a, b, c]);
-    await a.says('/readyz', /^(?!.*no peer has responded)/s);
-  },
-);
+test('a node that was configured before its peers started contacts the first one at once', async (t) => {
+  const [a, b, c] = await machines(t, 0);
+  for (const node of [b, c]) await node.stop();
+  a.freeze();
+  await a.configure([a, b, c]);
+  t.regex(await a.ask('/counter/a', '1'), /^503 .*no peer has responded/);
+  await b.start();
+  b.freeze();
+  await b.configure([a, b, c]);
+  await a.says('/readyz', /^(?!.*no peer has responded)/s);
+});
 
 /** Records the addresses that the node contacts from now on. No hello is sent, so no peer responds. */
 function contactsOf({ service }: Machine): string[] {
@@ -80,7 +77,7 @@ function contactsOf({ service }: Machine): string[] {
   return contacts;
 }
 
-test.serial('it contacts only the other members of its own cluster, and each of them once', async (t) => {
+test('it contacts only the other members of its own cluster, and each of them once', async (t) => {
   const [a, b, c, d] = await machines(t, 0);
   for (const node of [b, c]) await node.stop();
   a.freeze();
@@ -108,7 +105,7 @@ test.serial('it contacts only the other members of its own cluster, and each of 
   t.deepEqual(contacts, [c.address]);
 });
 
-test.serial('the hello of a node that has lost its data is no reason to wait for links', async (t) => {
+test('the hello of a node that has lost its data is no reason to wait for links', async (t) => {
   const [a, b, c] = await machines(t, 3);
   for (const node of [a, b, c]) await node.stop();
   await a.start();
@@ -118,7 +115,7 @@ test.serial('the hello of a node that has lost its data is no reason to wait for
   t.is(await a.ask('/counter/a', '1'), '202 recorded');
 });
 
-test.serial('nor is a first hello, once the node has had a majority', async (t) => {
+test('nor is a first hello, once the node has had a majority', async (t) => {
   const [a, b, c] = await machines(t, 3);
   await b.stop();
   await c.startOn(c.disk);
@@ -134,7 +131,7 @@ test.serial('nor is a first hello, once the node has had a majority', async (t) 
   t.deepEqual(contacts, []);
 });
 
-test.serial('a first list that has one node under two addresses is rejected', async (t) => {
+test('a first list that has one node under two addresses is rejected', async (t) => {
   const [a, b, c] = await machines(t, 0);
   for (const twice of [a, b]) {
     const response = await a.configure([a, b, `localhost:${twice.port}`]);
@@ -159,20 +156,17 @@ async function restartBefore(t: ExecutionContext, count: number) {
   return { node, late };
 }
 
-test.serial(
-  'a restarted node is not ready while stopping its only linked peer would cost the majority',
-  async (t) => {
-    const { node, late } = await restartBefore(t, 1);
-    await node.says('/counters', /^200/);
-    t.regex(await node.ask('/readyz'), /^503 this node is connecting to 127/);
-    for (const peer of late) peer.thaw();
-    await node.says('/readyz', /^200 ready, 3 of 3/);
-    for (const peer of late) await peer.stop();
-    await node.says('/readyz', /^200 ready, 2 of 3/);
-  },
-);
+test('a restarted node is not ready while stopping its only linked peer would cost the majority', async (t) => {
+  const { node, late } = await restartBefore(t, 1);
+  await node.says('/counters', /^200/);
+  t.regex(await node.ask('/readyz'), /^503 this node is connecting to 127/);
+  for (const peer of late) peer.thaw();
+  await node.says('/readyz', /^200 ready, 3 of 3/);
+  for (const peer of late) await peer.stop();
+  await node.says('/readyz', /^200 ready, 2 of 3/);
+});
 
-test.serial('a peer that responds but never connects delays readiness only briefly', async (t) => {
+test('a peer that responds but never connects delays readiness only briefly', async (t) => {
   const { node } = await restartBefore(t, 1);
   node.thaw();
   await t.notThrowsAsync(node.says('/readyz', /^200/));

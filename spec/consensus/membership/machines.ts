@@ -21,6 +21,7 @@ import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import type { Settings } from '../../../src/service/settings.ts';
 import { eventually } from '../../../testbed/cluster/processes.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { STOPPED_GAUGES } from '../cluster/clock.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 
@@ -94,6 +95,7 @@ export class Machine {
       this.log += `${JSON.stringify(line)}\n`;
     };
     const service = createService({
+      clock: new FakeClock(),
       settings: {
         durability: 'disk',
         minority: 'accept',

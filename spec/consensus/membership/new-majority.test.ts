@@ -27,7 +27,7 @@ for (const [title, size, listed] of [
   ['one node becomes three', 1, [0, 1, 2]],
   ['two of three nodes are replaced', 3, [0, 3, 4]],
 ] as const)
-  test.serial(`writes wait for the new nodes when ${title}`, async (t) => {
+  test(`writes wait for the new nodes when ${title}`, async (t) => {
     const all = await machines(t, size, GATEWAY);
     const [a] = all;
     for (const node of all.slice(1, size)) cut(node, ...all.slice(size));
@@ -51,25 +51,22 @@ for (const [title, size, listed] of [
     t.deepEqual(await Promise.all(values), ['200 6', '200 1', '200 1', '200 1']);
   });
 
-test.serial(
-  'if the new nodes never connect, the wait ends, also for writes with a long timeout',
-  async (t) => {
-    const [a, b, c] = await machines(t, 1);
-    await begin(a, [a, b, c]);
-    cut(a, b, c);
-    const [plain, bounded] = [add(a), addWithin(a)];
-    await eventually(
-      'both wait',
-      async () => a.service?.node.core?.local.counters.inFlight.length === 2 || null,
-    );
-    for (let tick = 0; tick < NEW_VOTERS_TICKS; tick += 1) a.service?.tick();
-    t.is(await plain, '202 recorded');
-    t.regex(await bounded, /^503 cannot reach a majority/);
-    t.regex(await a.ask('/readyz'), /^503 no majority/);
-  },
-);
+test('if the new nodes never connect, the wait ends, also for writes with a long timeout', async (t) => {
+  const [a, b, c] = await machines(t, 1);
+  await begin(a, [a, b, c]);
+  cut(a, b, c);
+  const [plain, bounded] = [add(a), addWithin(a)];
+  await eventually(
+    'both wait',
+    async () => a.service?.node.core?.local.counters.inFlight.length === 2 || null,
+  );
+  for (let tick = 0; tick < NEW_VOTERS_TICKS; tick += 1) a.service?.tick();
+  t.is(await plain, '202 recorded');
+  t.regex(await bounded, /^503 cannot reach a majority/);
+  t.regex(await a.ask('/readyz'), /^503 no majority/);
+});
 
-test.serial('a node that loses the new majority again does not wait for it', async (t) => {
+test('a node that loses the new majority again does not wait for it', async (t) => {
   const [a, b] = await machines(t, 1);
   await begin(a, [a, b]);
   await eventually('the link is up', async () => {
@@ -81,7 +78,7 @@ test.serial('a node that loses the new majority again does not wait for it', asy
   t.regex(await addWithin(a), /^503 cannot reach a majority/);
 });
 
-test.serial('reports and imports wait for the new nodes to confirm the time', async (t) => {
+test('reports and imports wait for the new nodes to confirm the time', async (t) => {
   const [a, b] = await machines(t, 1);
   await a.ask('/counter/t?limit=9/1h', '1');
   const record = (await a.ask('/export')).split('\n').find((line) => line.includes('"t"'));

@@ -8,6 +8,7 @@ import type { Links, LinksListener } from '../../../src/consensus/transport/link
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import type { CounterTypes } from '../../../src/counter/state/state.ts';
 import type { Settings } from '../../../src/service/settings.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { membershipOf } from '../cluster/membership.ts';
 import { instanceOn } from '../engine/test-node.ts';
 import { MemoryDisk, MemoryStore, type MemoryStoreOptions } from '../store/memory-store.ts';
@@ -46,6 +47,7 @@ function serviceOn(
     readTimeout: 1,
   };
   const service = createService({
+    clock: new FakeClock(),
     settings: settings as Settings,
     store,
     boot: 'c',

@@ -15,14 +15,14 @@ const stateOf = (work: Promise<unknown>) =>
     new Promise((resolve) => setImmediate(() => resolve('waits'))),
   ]);
 
-test.serial('work that finishes in time passes its result or error through', async (t) => {
+test('work that finishes in time passes its result or error through', async (t) => {
   const watchdog = watchdogOf(100);
   t.is(await watchdog.guard(Promise.resolve(7)), 7);
   await t.throwsAsync(watchdog.guard(Promise.reject(new Error('no'))), { message: 'no' });
   mock.timers.tick(1_000);
 });
 
-test.serial('each operation times out relative to its own start', async (t) => {
+test('each operation times out relative to its own start', async (t) => {
   const watchdog = watchdogOf(100);
   const first = watchdog.guard(never);
   mock.timers.tick(50);
@@ -37,7 +37,7 @@ test.serial('each operation times out relative to its own start', async (t) => {
   t.is(await stateOf(second), 'too late');
 });
 
-test.serial('nothing times out after the watchdog is stopped', async (t) => {
+test('nothing times out after the watchdog is stopped', async (t) => {
   const watchdog = watchdogOf(100);
   const work = watchdog.guard(never);
   watchdog.stop();

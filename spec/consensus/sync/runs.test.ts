@@ -336,7 +336,7 @@ test('an acknowledgment does not visit all the runs that wait behind an open slo
   t.true(comparisons < 50, `${comparisons} comparisons`);
 });
 
-test.serial('a run that is acknowledged in many parts costs no more than its votes', (t) => {
+test('a run that is acknowledged in many parts costs no more than its votes', (t) => {
   const cluster = TestCluster.led();
   cluster.isLost = (_from, _to, { type }) => type === 'heartbeat' || type === 'counter';
   const counters = names(RUN_SIZE.votes);

@@ -17,7 +17,7 @@ async function gone(before: readonly string[]): Promise<void> {
   for (let turns = 0; turns < 1_000 && handles().length > before.length; turns += 1) await turn();
 }
 
-test.serial('close() reports open links as down and leaks no handles', async (t) => {
+test('close() reports open links as down and leaks no handles', async (t) => {
   const before = handles();
   const nodes = await Promise.all(['127.0.0.1', '127.0.0.2', '127.0.0.3'].map((host) => startNode(host)));
   await link(...nodes);
@@ -28,7 +28,7 @@ test.serial('close() reports open links as down and leaks no handles', async (t)
   t.deepEqual(handles(), before);
 });
 
-test.serial('close() aborts dials and gossip requests in flight, and leaks no handles', async (t) => {
+test('close() aborts dials and gossip requests in flight, and leaks no handles', async (t) => {
   const before = handles();
   const silent = createServer();
   silent.listen(0, '127.0.0.2');
@@ -61,7 +61,7 @@ test.serial('close() aborts dials and gossip requests in flight, and leaks no ha
   t.deepEqual(handles(), before);
 });
 
-test.serial('close() leaks no handles if a dial has not connected yet', async (t) => {
+test('close() leaks no handles if a dial has not connected yet', async (t) => {
   const before = handles();
   const a = await startNode('127.0.0.1');
   a.configure([a.node, '127.0.0.2:9']);
@@ -71,7 +71,7 @@ test.serial('close() leaks no handles if a dial has not connected yet', async (t
   t.deepEqual(handles(), before);
 });
 
-test.serial('close() drops peers that have not finished the handshake', async (t) => {
+test('close() drops peers that have not finished the handshake', async (t) => {
   const before = handles();
   const b = await startNode('127.0.0.2');
   const a = '127.0.0.1:9';
@@ -85,7 +85,7 @@ test.serial('close() drops peers that have not finished the handshake', async (t
   t.deepEqual(handles(), before);
 });
 
-test.serial('after close(), no link opens and no event is reported', async (t) => {
+test('after close(), no link opens and no event is reported', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
   await a.links.close();

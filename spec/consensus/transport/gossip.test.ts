@@ -85,7 +85,7 @@ test('a peer that lost its link gets a hello within one second, except in large 
   for (const nodes of [2, 5, 21, MAX_NODES]) t.true(hellosPerSecond(nodes) <= 5, `${nodes} nodes`);
 });
 
-test.serial('only one invitation per peer is in flight, and close() aborts it', async (t) => {
+test('only one invitation per peer is in flight, and close() aborts it', async (t) => {
   // With timers frozen the request cannot time out, so only an abort lets close() return.
   mock.timers.enable({ apis: ['setTimeout'] });
   t.teardown(() => mock.timers.reset());

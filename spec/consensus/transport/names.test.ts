@@ -43,7 +43,7 @@ async function pair(t: ExecutionContext, given: Given = {}, hostOfB = '127.0.0.2
 }
 
 for (const code of ['no answer', 'EAI_AGAIN', 'ENOTFOUND']) {
-  test.serial(`a link reconnects to the last address that worked after ${code}`, async (t) => {
+  test(`a link reconnects to the last address that worked after ${code}`, async (t) => {
     const { a, b, zone, run, linked } = await pair(t);
     await linked();
     if (code === 'no answer') zone.clear();
@@ -58,7 +58,7 @@ for (const code of ['no answer', 'EAI_AGAIN', 'ENOTFOUND']) {
   });
 }
 
-test.serial('the side that does not dial reports a failing lookup until it recovers', async (t) => {
+test('the side that does not dial reports a failing lookup until it recovers', async (t) => {
   const { a, b, zone, run, linked } = await pair(t);
   await linked();
   zone.set('a.test', { code: 'ENOTFOUND' });
@@ -69,7 +69,7 @@ test.serial('the side that does not dial reports a failing lookup until it recov
   t.deepEqual(b.dns.logged, ['dns lookup failed', 'dns lookup recovered']);
 });
 
-test.serial('a link follows a changed address', async (t) => {
+test('a link follows a changed address', async (t) => {
   const { a, zone, run, linked } = await pair(t);
   zone.set('b.test', at('127.0.0.3'));
   await run(() => a.dns.asked.length > 1);
@@ -79,7 +79,7 @@ test.serial('a link follows a changed address', async (t) => {
 });
 
 for (const [mode, given] of Object.entries({ plain: {}, secured: { secret: 'a'.repeat(32) } })) {
-  test.serial(`a ${mode} link skips addresses that refuse, hang or belong to another server`, async (t) => {
+  test(`a ${mode} link skips addresses that refuse, hang or belong to another server`, async (t) => {
     const { a, b, zone, linked } = await pair(t, given);
     for (const [host, reply] of [
       ['127.0.0.4', ''],
@@ -99,14 +99,14 @@ for (const [mode, given] of Object.entries({ plain: {}, secured: { secret: 'a'.r
   });
 }
 
-test.serial('a node that has never resolved a peer dials the address that its hello came from', async (t) => {
+test('a node that has never resolved a peer dials the address that its hello came from', async (t) => {
   const { a, b, zone, linked } = await pair(t, {}, '127.0.0.1');
   zone.set('b.test', { code: 'EAI_AGAIN' });
   await linked();
   t.is((await a.links.identify([b.node])).size, 0, 'a request cannot verify who responds');
 });
 
-test.serial('a certificate is verified against the name, not the address', async (t) => {
+test('a certificate is verified against the name, not the address', async (t) => {
   const statusWith = async (host: string) => {
     const { a, b } = await pair(t, { own: await identity(authority, [host]), ca: authority.certificate });
     return (await a.links.requestPeer(b.node, '/peer/nonce'))?.status;
@@ -114,7 +114,7 @@ test.serial('a certificate is verified against the name, not the address', async
   t.deepEqual([await statusWith('b.test'), await statusWith('127.0.0.2')], [200, 403]);
 });
 
-test.serial('callers share one lookup, and stop waiting when it is overdue', async (t) => {
+test('callers share one lookup, and stop waiting when it is overdue', async (t) => {
   mock.timers.enable({ apis: ['setTimeout'] });
   t.teardown(() => mock.timers.reset());
   const { resolver, asked, logged } = resolverOf(new Map());
@@ -126,7 +126,7 @@ test.serial('callers share one lookup, and stop waiting when it is overdue', asy
   t.deepEqual([asked, logged], [['a.test'], ['dns lookup failed']]);
 });
 
-test.serial('lookups in flight are bounded, and close() releases their callers', async (t) => {
+test('lookups in flight are bounded, and close() releases their callers', async (t) => {
   const { resolver, asked } = resolverOf(new Map());
   const waiting = Array.from({ length: MAX_HOST_NAMES + 1 }, (_, index) =>
     resolver.refresh(`n${index}.test`),
@@ -137,7 +137,7 @@ test.serial('lookups in flight are bounded, and close() releases their callers',
 });
 
 for (const command of ['/nonexistent', 'false']) {
-  test.serial(`names still resolve if the lookup process cannot start (${command})`, async (t) => {
+  test(`names still resolve if the lookup process cannot start (${command})`, async (t) => {
     const logged: string[] = [];
     const system = new SystemLookup(
       (_, event) => void logged.push(event),

@@ -18,6 +18,7 @@ import { GONE, type Hello, type LinkSettings } from '../../../src/consensus/tran
 import { Links } from '../../../src/consensus/transport/links.ts';
 import type { Invitation, PeerHandlers } from '../../../src/consensus/transport/peer-routes.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { STOPPED_GAUGES } from '../cluster/clock.ts';
 
 export type LinkEvent =
@@ -115,8 +116,9 @@ export async function startNode(
     socket.once('close', () => sockets.delete(socket));
   };
   const listener = new Listener({
+    clock: new FakeClock(),
     security,
-    clients: new ConnectionLimits(UNLIMITED),
+    clients: new ConnectionLimits(UNLIMITED, new FakeClock()),
     serve(socket) {
       serve(socket);
       for (const connect of connectHttp) connect.call(server, socket);

@@ -70,7 +70,7 @@ async function pair(t: ExecutionContext, path: Path, given: Given = {}) {
 
 for (const roundTripMs of [200, 600]) {
   for (const [mode, given] of Object.entries({ plain: {}, secured: SECURED })) {
-    test.serial(`a ${mode} link comes up and stays up over a round trip of ${roundTripMs} ms`, async (t) => {
+    test(`a ${mode} link comes up and stays up over a round trip of ${roundTripMs} ms`, async (t) => {
       const { a, b, run, warnings, isLinked } = await pair(t, { roundTripMs }, given);
       await run(10 * roundTripMs);
       t.true(isLinked());
@@ -79,17 +79,14 @@ for (const roundTripMs of [200, 600]) {
   }
 }
 
-test.serial(
-  'a request to a peer succeeds although its round trips add up to more than the timeout',
-  async (t) => {
-    const { a, far, step } = await pair(t, { roundTripMs: 220 }, SECURED);
-    const clock = setInterval(step, TICK_MS);
-    t.teardown(() => clearInterval(clock));
-    t.is((await a.links.identify([far])).size, 1);
-  },
-);
+test('a request to a peer succeeds although its round trips add up to more than the timeout', async (t) => {
+  const { a, far, step } = await pair(t, { roundTripMs: 220 }, SECURED);
+  const clock = setInterval(step, TICK_MS);
+  t.teardown(() => clearInterval(clock));
+  t.is((await a.links.identify([far])).size, 1);
+});
 
-test.serial('an attempt that a partition has swallowed does not delay the link once it heals', async (t) => {
+test('an attempt that a partition has swallowed does not delay the link once it heals', async (t) => {
   for (const duration of [200, 1_000, 2_600]) {
     const path = { isCut: true };
     const { run, isLinked } = await pair(t, path);
@@ -102,16 +99,13 @@ test.serial('an attempt that a partition has swallowed does not delay the link o
 });
 
 for (const drops of ['requests', 'responses'] as const) {
-  test.serial(
-    `a link stays down while large ${drops} are dropped, with one warning about the MTU`,
-    async (t) => {
-      const path: Path = { drops };
-      const { a, b, run, warnings, isLinked } = await pair(t, path);
-      await run(10_000);
-      t.deepEqual([a.events, b.events, warnings()], [[], [], ['link handshake stalls']]);
-      path.drops = null;
-      await run(600);
-      t.true(isLinked());
-    },
-  );
+  test(`a link stays down while large ${drops} are dropped, with one warning about the MTU`, async (t) => {
+    const path: Path = { drops };
+    const { a, b, run, warnings, isLinked } = await pair(t, path);
+    await run(10_000);
+    t.deepEqual([a.events, b.events, warnings()], [[], [], ['link handshake stalls']]);
+    path.drops = null;
+    await run(600);
+    t.true(isLinked());
+  });
 }

@@ -26,7 +26,7 @@ test('a response is returned in full, unless it exceeds MAX_PEER_RESPONSE_BYTES'
   stub.close();
 });
 
-test.serial('a pause of this process does not count against the peer', async (t) => {
+test('a pause of this process does not count against the peer', async (t) => {
   const client = createPeerClient();
   const stub = await serve('127.0.0.1', { onRequest: (_, response) => void response.end() });
   t.teardown(() => stub.close());

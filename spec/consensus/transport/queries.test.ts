@@ -47,7 +47,7 @@ test('a query is repeated over HTTP if its link closes', async (t) => {
   t.is(requests.length, 1);
 });
 
-test.serial('a query is repeated over HTTP if the link brings no reply in time', async (t) => {
+test('a query is repeated over HTTP if the link brings no reply in time', async (t) => {
   const { a, b, requests } = await pair(t);
   (b.links.mesh.linkTo(a.node) as Link).sendMesh = () => false;
   // On a slow machine, the HTTP request can time out too.

@@ -8,6 +8,7 @@ import { NO_TOKENS } from '../../../src/service/auth/access.ts';
 import { ProtocolMetrics } from '../../../src/service/statistics/metrics.ts';
 import { GrpcClient } from '../../../testbed/grpc-client.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../../app/node/test-service.ts';
+import { FakeClock } from '../../fake-clock.ts';
 
 export async function serveGrpc(
   t: ExecutionContext,
@@ -19,7 +20,7 @@ export async function serveGrpc(
   const server = new GrpcServer({
     ...apiOf(service),
     access: NO_TOKENS,
-    clients: new ConnectionLimits(UNLIMITED),
+    clients: new ConnectionLimits(UNLIMITED, new FakeClock()),
     security: OPEN,
     metrics: new ProtocolMetrics(),
     log: () => {},

@@ -4,7 +4,7 @@ import { type AddressInfo, connect as connectTcp, createServer } from 'node:net'
 import { connect as connectTls } from 'node:tls';
 import { deflateSync, gzipSync } from 'node:zlib';
 import { Client, credentials, status } from '@grpc/grpc-js';
-import ava, { type ExecutionContext } from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import {
   MAX_DESCRIPTORS_PER_CALL,
   MAX_GRPC_MESSAGE_BYTES,
@@ -27,10 +27,10 @@ import { eventually } from '../../../testbed/cluster/processes.ts';
 import { framed, GrpcClient, hit } from '../../../testbed/grpc-client.ts';
 import { delayedWrites, responding } from '../../app/node/test-service.ts';
 import { authority, foreignAuthority, identity, securityOf } from '../../base/security/credentials.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ALL, listOf, tokensOf } from '../../service/auth/access.ts';
 import { serveGrpc } from './serve.ts';
 
-const test = ava.serial;
 const MESSAGE = SHOULD_RATE_LIMIT.requestSerialize(hit());
 const BODY = framed(MESSAGE);
 const GZIP = { 'grpc-encoding': 'gzip' };
@@ -398,7 +398,7 @@ test('a short deadline expires, and one of 30 days does not', async (t) => {
 });
 
 test('at the connection limit, busy connections stay, and health checks still work', async (t) => {
-  const clients = new ConnectionLimits({ limit: 2, full: () => {} });
+  const clients = new ConnectionLimits({ limit: 2, full: () => {} }, new FakeClock());
   const { connect } = await serveGrpc(t, {}, { clients, access: tokensOf(ALL) });
   const occupy = async (token: string) => {
     const client = connect({ token });

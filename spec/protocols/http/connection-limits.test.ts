@@ -7,6 +7,7 @@ import {
   SPARE_CONNECTIONS,
 } from '../../../src/base/overload/connection-limits.ts';
 import { delayedWrites } from '../../app/node/test-service.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ask, connectRaw, echo, post, serve } from './harness.ts';
 
 /** A fake clock that the tests advance manually. */
@@ -17,10 +18,10 @@ test.before(() => {
 
 const UPGRADE = 'GET /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n';
 
-test.serial('at the connection limit, the longest-idle connection is closed for a new one', async (t) => {
+test('at the connection limit, the longest-idle connection is closed for a new one', async (t) => {
   let warnings = 0;
   const { port } = await serve(t, {
-    clients: new ConnectionLimits({ limit: 2, full: () => (warnings += 1) }),
+    clients: new ConnectionLimits({ limit: 2, full: () => (warnings += 1) }, new FakeClock()),
   });
   const [leaked, used] = [await connectRaw(t, port), await connectRaw(t, port)];
   for (const [client, amount] of [
@@ -40,44 +41,43 @@ test.serial('at the connection limit, the longest-idle connection is closed for 
   t.is(warnings, 1);
 });
 
-test.serial(
-  'if no connection is idle, new clients are rejected, but peers and health checks get through',
-  async (t) => {
-    const { intercept, arrived, release } = delayedWrites();
-    let warnings = 0;
-    const clients = new ConnectionLimits({ limit: 1, full: () => (warnings += 1) });
-    const { port } = await serve(t, { intercept, upgrades: echo, clients });
-    const busy = await connectRaw(t, port);
-    busy.write(post('a', '1'));
-    await arrived(1);
-    now += MIN_IDLE_MS;
+test('if no connection is idle, new clients are rejected, but peers and health checks get through', async (t) => {
+  const { intercept, arrived, release } = delayedWrites();
+  let warnings = 0;
+  const clients = new ConnectionLimits({ limit: 1, full: () => (warnings += 1) }, new FakeClock());
+  const { port } = await serve(t, { intercept, upgrades: echo, clients });
+  const busy = await connectRaw(t, port);
+  busy.write(post('a', '1'));
+  await arrived(1);
+  now += MIN_IDLE_MS;
 
-    const rejected = await ask(port, 'POST', '/counter/b', { body: '1' });
-    t.is(rejected.status, 503);
-    t.like(rejected.headers, { connection: 'close', 'retry-after': '1', 'counter-outcome': 'not-counted' });
-    t.regex(rejected.text, /reached its connection limit/);
-    t.is((await ask(port, 'GET', '/livez')).status, 200);
-    const peer = await connectRaw(t, port);
-    peer.write(`${UPGRADE}hello`);
-    await peer.received('hello');
+  const rejected = await ask(port, 'POST', '/counter/b', { body: '1' });
+  t.is(rejected.status, 503);
+  t.like(rejected.headers, { connection: 'close', 'retry-after': '1', 'counter-outcome': 'not-counted' });
+  t.regex(rejected.text, /reached its connection limit/);
+  t.is((await ask(port, 'GET', '/livez')).status, 200);
+  const peer = await connectRaw(t, port);
+  peer.write(`${UPGRADE}hello`);
+  await peer.received('hello');
 
-    release();
-    await busy.received(/1$/);
-    now += MIN_IDLE_MS;
-    t.is((await ask(port, 'GET', '/counter/a/value')).status, 200);
-    peer.write('still there');
-    await peer.received('still there');
-    t.is(warnings, 1);
-  },
-);
+  release();
+  await busy.received(/1$/);
+  now += MIN_IDLE_MS;
+  t.is((await ask(port, 'GET', '/counter/a/value')).status, 200);
+  peer.write('still there');
+  await peer.received('still there');
+  t.is(warnings, 1);
+});
 
-test.serial('the spare connections beyond the limit are also bounded', async (t) => {
-  const { port } = await serve(t, { clients: new ConnectionLimits({ limit: 1, full: () => {} }) });
+test('the spare connections beyond the limit are also bounded', async (t) => {
+  const { port } = await serve(t, {
+    clients: new ConnectionLimits({ limit: 1, full: () => {} }, new FakeClock()),
+  });
   for (let count = 0; count < 1 + SPARE_CONNECTIONS; count += 1) await connectRaw(t, port);
   const last = await connectRaw(t, port);
   t.is(await last.closed(), '');
 });
 
-test.serial('the connection limit reserves file descriptors for files and peer links', (t) => {
+test('the connection limit reserves file descriptors for files and peer links', (t) => {
   t.deepEqual([64, 1_024, 1_048_576, Infinity].map(maxClients), [32, 768, 65_536, 65_536]);
 });

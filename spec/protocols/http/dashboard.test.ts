@@ -114,7 +114,7 @@ test('the dashboard reports a link that drops while the node waits for its peers
   t.like(own.nodes[0], { unreachableSince: '' });
 });
 
-test.serial('a node forwards a limited number of dashboard queries to its peers at once', async (t) => {
+test('a node forwards a limited number of dashboard queries to its peers at once', async (t) => {
   // Without its timeout, a query lasts until the peer responds.
   const timeout = mock.method(AbortSignal, 'timeout', () => new AbortController().signal);
   t.teardown(() => timeout.mock.restore());

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { duplexPair } from 'node:stream';
-import ava, { type ExecutionContext } from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { nextTurn } from '../../../src/base/overload/turns.ts';
 import {
   ALL_HTTP_BYTES_PER_TURN,
@@ -8,7 +8,6 @@ import {
   HttpConnections,
 } from '../../../src/protocols/http/wire/fast-path.ts';
 
-const test = ava.serial;
 const REQUEST_BYTES = 1_024;
 const PER_TURN = ALL_HTTP_BYTES_PER_TURN / REQUEST_BYTES;
 const [LIGHT, BUSY] = [{}, {}];

@@ -1,4 +1,4 @@
-/** The forward-auth endpoint. spec/gateways/recipes.test.ts runs it behind real gateways. */
+/** The forward-auth endpoint. spec/gateways/recipes.system.test.ts runs it behind real gateways. */
 import type { OutgoingHttpHeaders } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import {

@@ -29,7 +29,7 @@ test('the parser agrees with JSON.parse on damaged input, except that it keeps t
       t.deepEqual(parse(text), expected, text);
     }),
     // The seed is fixed, because damage could also make two fields the same.
-    { numRuns: 2_000, seed: 1 },
+    { numRuns: 2_000 },
   );
 });
 

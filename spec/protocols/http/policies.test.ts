@@ -1,4 +1,4 @@
-/** How responses report policies. spec/cluster/policies-http.test.ts tests the rules themselves on real nodes. */
+/** How responses report policies. spec/cluster/policies-http.system.test.ts tests the rules themselves on real nodes. */
 import type { OutgoingHttpHeaders } from 'node:http';
 import { MAX_NAME_BYTES } from '../../../src/base/limits.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';

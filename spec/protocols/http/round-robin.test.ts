@@ -8,6 +8,7 @@ import { MAX_PARSING_BYTES } from '../../../src/base/runtime/memory.ts';
 import { createHandler } from '../../../src/protocols/http/app.ts';
 import { RoundRobin } from '../../../src/protocols/http/routes/round-robin.ts';
 import { apiOf, responding, TestService } from '../../app/node/test-service.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ask, serve } from './harness.ts';
 
 test('a request leaves the queue as soon as its connection closes, and the others keep their order', async (t) => {
@@ -30,7 +31,7 @@ test('a request leaves the queue as soon as its connection closes, and the other
 const FILLING = Math.ceil(MAX_PARSING_BYTES / MAX_IMPORT_BODY);
 
 /** A gate whose window has room for all batches, as on a fast node. */
-const openGate = () => Object.assign(new Gate(), { hasRoom: () => true });
+const openGate = () => Object.assign(new Gate(new FakeClock()), { hasRoom: () => true });
 
 /** It takes many turns to parse. */
 function largest(lastLimit = '9/month'): string {

@@ -58,7 +58,7 @@ async function listen(t: ExecutionContext) {
   };
 }
 
-test.serial('a connection that sends no request gets 408 and is closed', async (t) => {
+test('a connection that sends no request gets 408 and is closed', async (t) => {
   const { connect } = await listen(t);
   for (const what of ['the first connection', 'a later connection']) {
     const { client, closed, isOpen } = await connect();
@@ -70,7 +70,7 @@ test.serial('a connection that sends no request gets 408 and is closed', async (
   }
 });
 
-test.serial('a client that is waiting for a response never times out as idle', async (t) => {
+test('a client that is waiting for a response never times out as idle', async (t) => {
   const { connect, asked } = await listen(t);
   const { client, isOpen } = await connect();
   client.write(post('c', '1'));
@@ -81,7 +81,7 @@ test.serial('a client that is waiting for a response never times out as idle', a
   await client.received(/\r\n\r\n1$/);
 });
 
-test.serial('the keep-alive timeout restarts with each response', async (t) => {
+test('the keep-alive timeout restarts with each response', async (t) => {
   const { connect, asked } = await listen(t);
   const { client, closed, isOpen } = await connect();
   for (const text of ['1', '2']) {
@@ -96,25 +96,22 @@ test.serial('the keep-alive timeout restarts with each response', async (t) => {
   t.notRegex(await client.closed(), /408/);
 });
 
-test.serial(
-  'the client gets the full timeout to read the final response before the connection is closed',
-  async (t) => {
-    const { connections, connect, asked } = await listen(t);
-    const { client, closed, isOpen } = await connect();
-    client.write(post('c', '1'));
-    const answer = await asked();
-    seconds(1_000);
-    connections.isStopping = true;
-    answer('1');
-    seconds(60);
-    t.true(isOpen());
-    t.regex(await client.received(/\r\n\r\n1$/), /Connection: close/);
-    client.endWriting();
-    await closed;
-  },
-);
+test('the client gets the full timeout to read the final response before the connection is closed', async (t) => {
+  const { connections, connect, asked } = await listen(t);
+  const { client, closed, isOpen } = await connect();
+  client.write(post('c', '1'));
+  const answer = await asked();
+  seconds(1_000);
+  connections.isStopping = true;
+  answer('1');
+  seconds(60);
+  t.true(isOpen());
+  t.regex(await client.received(/\r\n\r\n1$/), /Connection: close/);
+  client.endWriting();
+  await closed;
+});
 
-test.serial('a client that stops reading is disconnected after the send timeout', async (t) => {
+test('a client that stops reading is disconnected after the send timeout', async (t) => {
   const { port, sockets, asked } = await listen(t);
   const client = connectSocket(port, '127.0.0.1').pause();
   t.teardown(() => client.destroy());

@@ -7,6 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { ConnectionLimits } from '../../../src/base/overload/connection-limits.ts';
 import { delayedWrites } from '../../app/node/test-service.ts';
 import { authority, identity, securityOf } from '../../base/security/credentials.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { connectRaw, get, post, rawClient, serve, TO_NODE_HTTP } from './harness.ts';
 
 const ca = authority.certificate;
@@ -130,7 +131,7 @@ test('a client that disconnects during the TLS handshake releases its socket', a
 
 test('a connection counts toward the limit before its TLS handshake', async (t) => {
   let warnings = 0;
-  const clients = new ConnectionLimits({ limit: 2, full: () => (warnings += 1) });
+  const clients = new ConnectionLimits({ limit: 2, full: () => (warnings += 1) }, new FakeClock());
   const { port, stop } = await serve(t, { security: securityOf({ own }), clients });
   const silent = [await connectRaw(t, port), await connectRaw(t, port)];
   const client = await connectTls(t, port);

@@ -20,6 +20,7 @@ import { ScriptMetrics } from '../../../src/service/statistics/metrics.ts';
 import { operationsText } from '../../../src/service/trace/events.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../../app/node/test-service.ts';
 import { connectRaw, type RawClient } from '../../base/net/raw-client.ts';
+import { FakeClock } from '../../fake-clock.ts';
 
 export const NO_PEERS = { alive: () => new Set<string>(), send: () => {} };
 
@@ -65,7 +66,7 @@ export async function serveResp(
   const server = createRespServer({
     ...apiOf(service),
     access,
-    clients: new ConnectionLimits(limits),
+    clients: new ConnectionLimits(limits, new FakeClock()),
     security,
     durability,
     scripts,

@@ -172,7 +172,7 @@ for (const [what, together, later] of [
   ['another kind of command', ['GET slow'], []],
   ['increments once another caller has sent one', ['INCR slow'], ['INCR slow']],
 ] as const) {
-  test.serial(`a finished reply does not wait for ${what}`, async (t) => {
+  test(`a finished reply does not wait for ${what}`, async (t) => {
     const { client, reached } = await serveWithSlowKey(t);
     mock.timers.enable({ apis: ['setTimeout'] });
     t.teardown(() => mock.timers.reset());

@@ -1,15 +1,15 @@
 /** Commands that are meant for another database never reach database 0. */
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { command, replies, serveResp } from './harness.ts';
 
 const INCR_SCRIPT = "EVAL return(redis.call('INCR','a'))";
 
 /** Sends all commands in one packet, after setting `a` to 1. Only the first word of each error is compared. */
-const pipeline = test.macro(async (t, commands: string, expected: string) => {
+async function pipeline(t: ExecutionContext, commands: string, expected: string) {
   const { client } = await serveResp(t);
   client.write(['SET a 1', ...commands.split('; '), 'QUIT'].map(command).join(''));
   t.is(replies((await client.closed()).replace(/^(-[A-Z]+) .*/gm, '$1')), `+OK ${expected} +OK`);
-});
+}
 
 test(
   'after a rejected SELECT, reads and writes fail until SELECT 0',

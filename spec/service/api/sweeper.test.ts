@@ -39,27 +39,24 @@ function wait(site: CustomerSite, ms: number): void {
   for (const _ of [1, 2, 3]) site.idle();
 }
 
-test.serial(
-  'an erased name leaves every store and the exports, and its grant IDs stay used until then',
-  async (t) => {
-    const site = await customerSite(t);
-    // The rows of this one sort among Ann's grants.
-    const neighbor = `${ANN}g--M`;
-    for (const name of [neighbor, ANN]) await addCustomer(site, name);
-    t.true(leftOf(site, NODES[0]).includes(HISTORY_ID));
-    await site.send(`DELETE ${ANN}?erase`);
-    site.idle();
-    wait(site, ACTIVITY_RETENTION_MS - DAY);
-    t.like(await site.send(`PUT ${ANN}/credits/pi_0`, '5'), { left: '0' });
-    t.like(await site.send(`GET ${ANN}/credits`), { grants: { length: 0 } });
-    wait(site, 2 * DAY);
-    for (const node of NODES) t.deepEqual(leftOf(site, node), []);
-    t.false((await site.records()).some(({ name }) => name === ANN));
-    t.like(await site.send(`GET ${neighbor}/credits`), { grants: { length: GRANTS } });
-  },
-);
+test('an erased name leaves every store and the exports, and its grant IDs stay used until then', async (t) => {
+  const site = await customerSite(t);
+  // The rows of this one sort among Ann's grants.
+  const neighbor = `${ANN}g--M`;
+  for (const name of [neighbor, ANN]) await addCustomer(site, name);
+  t.true(leftOf(site, NODES[0]).includes(HISTORY_ID));
+  await site.send(`DELETE ${ANN}?erase`);
+  site.idle();
+  wait(site, ACTIVITY_RETENTION_MS - DAY);
+  t.like(await site.send(`PUT ${ANN}/credits/pi_0`, '5'), { left: '0' });
+  t.like(await site.send(`GET ${ANN}/credits`), { grants: { length: 0 } });
+  wait(site, 2 * DAY);
+  for (const node of NODES) t.deepEqual(leftOf(site, node), []);
+  t.false((await site.records()).some(({ name }) => name === ANN));
+  t.like(await site.send(`GET ${neighbor}/credits`), { grants: { length: GRANTS } });
+});
 
-test.serial('a sweep spares what the customer has done since the erase', async (t) => {
+test('a sweep spares what the customer has done since the erase', async (t) => {
   const site = await customerSite(t);
   await addCustomer(site);
   await site.send(`DELETE ${ANN}?erase`);
@@ -83,7 +80,7 @@ test.serial('a sweep spares what the customer has done since the erase', async (
   t.like(await site.send(`PUT ${ANN}/credits/spent`, '1'), { left: '0' });
 });
 
-test.serial('a name that 2.1 has erased leaves too, even after a restore years later', async (t) => {
+test('a name that 2.1 has erased leaves too, even after a restore years later', async (t) => {
   const [old, site] = [await customerSite(t), await customerSite(t)];
   await addCustomer(old);
   await old.send(`DELETE ${ANN}?erase`);
@@ -96,24 +93,21 @@ test.serial('a name that 2.1 has erased leaves too, even after a restore years l
   for (const node of NODES) t.deepEqual(leftOf(site, node), []);
 });
 
-test.serial(
-  'nodes that start on a store with an erase find it, and wait for a node that missed the sweep',
-  async (t) => {
-    const site = await customerSite(t);
-    const { cluster } = site;
-    await addCustomer(site);
-    // Nodes of 2.1 don't sweep.
-    const paused = mock.method(Sweeper.prototype, 'tick', () => {});
-    await site.send(`DELETE ${ANN}?erase`);
-    site.idle();
-    paused.mock.restore();
-    cluster.crash(...NODES);
-    t.is(cluster.testNode(NODES[0]).store.entry(ANN + ERASED_ID)?.expiresAt, NO_EXPIRY);
-    cluster.connect([NODES[0], NODES[1]]);
-    for (const ms of [3 * 365 * DAY, DAY, DAY]) wait(site, ms);
-    t.not(cluster.testNode(NODES[0]).store.entry(ANN + ERASED_ID)?.expiresAt, NO_EXPIRY);
-    cluster.connectAll();
-    wait(site, DAY);
-    for (const node of NODES) t.deepEqual(leftOf(site, node), []);
-  },
-);
+test('nodes that start on a store with an erase find it, and wait for a node that missed the sweep', async (t) => {
+  const site = await customerSite(t);
+  const { cluster } = site;
+  await addCustomer(site);
+  // Nodes of 2.1 don't sweep.
+  const paused = mock.method(Sweeper.prototype, 'tick', () => {});
+  await site.send(`DELETE ${ANN}?erase`);
+  site.idle();
+  paused.mock.restore();
+  cluster.crash(...NODES);
+  t.is(cluster.testNode(NODES[0]).store.entry(ANN + ERASED_ID)?.expiresAt, NO_EXPIRY);
+  cluster.connect([NODES[0], NODES[1]]);
+  for (const ms of [3 * 365 * DAY, DAY, DAY]) wait(site, ms);
+  t.not(cluster.testNode(NODES[0]).store.entry(ANN + ERASED_ID)?.expiresAt, NO_EXPIRY);
+  cluster.connectAll();
+  wait(site, DAY);
+  for (const node of NODES) t.deepEqual(leftOf(site, node), []);
+});

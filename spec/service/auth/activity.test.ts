@@ -165,7 +165,7 @@ test('support can block a customer with an idempotency key, however far the acti
   t.deepEqual([await send(`POST ${A} 1`), await changes()], [409, 9]);
 });
 
-test.serial('a charge that is returned after its period has ended adds nothing to the next', (t) => {
+test('a charge that is returned after its period has ended adds nothing to the next', (t) => {
   let now = 0;
   performance.now = () => now;
   t.teardown(() => void Reflect.deleteProperty(performance, 'now'));

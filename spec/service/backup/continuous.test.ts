@@ -179,7 +179,7 @@ test('the current chain gets its files while the full file of the next one is be
   t.deepEqual([...((await restoredFrom(archive))?.keys() ?? [])], ['first', 'x', 'y']);
 });
 
-test.serial('a chain ends by its age, and not after a fixed number of files', async (t) => {
+test('a chain ends by its age, and not after a fixed number of files', async (t) => {
   const archive = new MemoryArchive();
   const nodes = await BackedUpCluster.start(t, { archive });
   const now = performance.now.bind(performance);

@@ -21,7 +21,7 @@ async function archiveAt(t: ExecutionContext, respond: RequestListener): Promise
   return archive;
 }
 
-test.serial('a server that accepts every request does not pass for a bucket', async (t) => {
+test('a server that accepts every request does not pass for a bucket', async (t) => {
   for (const page of ['', '<html><body><h1>Welcome</h1></body></html>']) {
     const archive = await archiveAt(t, (_, response) => response.end(page));
     await t.throwsAsync(archive.prepare(), { message: /not a listing.*AWS_ENDPOINT_URL/ });
@@ -29,7 +29,7 @@ test.serial('a server that accepts every request does not pass for a bucket', as
   }
 });
 
-test.serial('a huge response is not read into memory', async (t) => {
+test('a huge response is not read into memory', async (t) => {
   const megabyte = Buffer.alloc(1_048_576, 'a');
   let sent = 0;
   const archive = await archiveAt(t, async (_, response) => {
@@ -40,7 +40,7 @@ test.serial('a huge response is not read into memory', async (t) => {
   t.true(sent < 100);
 });
 
-test.serial('the first version of a file is found on a later page of the listing', async (t) => {
+test('the first version of a file is found on a later page of the listing', async (t) => {
   const version = (id: string, size: number, isLatest = false) =>
     `<Version><Key>a</Key><VersionId>${id}</VersionId><IsLatest>${isLatest}</IsLatest><Size>${size}</Size><ETag>${id}</ETag>` +
     '<LastModified>2027-01-01T00:00:00Z</LastModified></Version>';

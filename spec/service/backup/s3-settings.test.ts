@@ -18,7 +18,7 @@ async function prepare(): Promise<void> {
   await archive.prepare().finally(() => archive.close());
 }
 
-test.serial('a user without a home directory can connect to a bucket', async (t) => {
+test('a user without a home directory can connect to a bucket', async (t) => {
   delete process.env.HOME;
   // This is what happens if the user has no entry in /etc/passwd either.
   mock.method(os, 'homedir', () => {
@@ -28,7 +28,7 @@ test.serial('a user without a home directory can connect to a bucket', async (t)
   await t.throwsAsync(prepare, { message: /ECONNREFUSED/ });
 });
 
-test.serial('an invalid setting of the SDK fails only the request', async (t) => {
+test('an invalid setting of the SDK fails only the request', async (t) => {
   process.env.AWS_DEFAULTS_MODE = 'nonsense';
   await t.throwsAsync(prepare, { message: /defaultsMode/ });
 });

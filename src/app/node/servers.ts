@@ -66,7 +66,7 @@ export function createServers(parts: ServerParts) {
     agent,
     onError,
   });
-  const clients = createConnectionLimits(settings, log, metrics);
+  const clients = createConnectionLimits(parts);
   const redis =
     settings.redis === undefined
       ? null
@@ -111,7 +111,8 @@ export function createServers(parts: ServerParts) {
   return new Servers(server, redis, grpc, agent);
 }
 
-function createConnectionLimits({ grpc, tlsCert }: Settings, log: Log, metrics: Metrics): ConnectionLimits {
+function createConnectionLimits({ settings, service, log, metrics }: ServerParts): ConnectionLimits {
+  const { grpc, tlsCert } = settings;
   const descriptors = maxDescriptors();
   const fitting = connectionsFor({ hasGrpc: grpc !== undefined, hasTls: tlsCert !== undefined });
   const limit = Math.min(fitting, maxClients(descriptors));
@@ -120,14 +121,17 @@ function createConnectionLimits({ grpc, tlsCert }: Settings, log: Log, metrics: 
   const throttledLog = throttled(log, { by: ['token'] });
   const warn = (token?: string) =>
     throttledLog('warn', 'too many connections', { token, limit, descriptors, advice });
-  return new ConnectionLimits({
-    limit,
-    full: warn,
-    dropped(token) {
-      metrics.droppedConnections += 1;
-      warn(token);
+  return new ConnectionLimits(
+    {
+      limit,
+      full: warn,
+      dropped(token) {
+        metrics.droppedConnections += 1;
+        warn(token);
+      },
     },
-  });
+    service.clock,
+  );
 }
 
 export class Servers {

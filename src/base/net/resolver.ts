@@ -53,7 +53,7 @@ export class Resolver {
   #isClosed = false;
 
   constructor(log: Log, system: Lookup = new SystemLookup(log), clock = () => performance.now()) {
-    this.#log = throttled(log, { by: ['host'], clock });
+    this.#log = throttled(log, { by: ['host'], clock: { monotonic: clock } });
     this.#system = system;
     this.#clock = clock;
   }

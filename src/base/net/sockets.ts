@@ -5,6 +5,7 @@
 import { connect as connectSocket, Socket, type TcpNetConnectOpts } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { Duplex } from 'node:stream';
+import type { Clock } from '../clock.ts';
 import { LINGER_MS } from '../limits.ts';
 
 /** The maximum size of one read, as suggested by libuv. */
@@ -45,10 +46,10 @@ export function adopt(accepted: Socket & Accepted): Socket {
  * Sends a short, final message, and closes the socket within LINGER_MS. The client may never close its side, and in Node.js
  * 26.10.0, a write to a TLS socket can stay pending forever.
  */
-export function endWith(socket: Duplex, message: string): void {
+export function endWith(socket: Duplex, message: string, clock: Clock): void {
   socket.end(message);
-  const timer = setTimeout(() => socket.destroy(), LINGER_MS);
-  socket.once('close', () => clearTimeout(timer));
+  const timer = clock.setTimeout(() => socket.destroy(), LINGER_MS);
+  socket.once('close', () => clock.clear(timer));
 }
 
 /** Bytes that a paused TLS socket still reads. */

@@ -1,3 +1,4 @@
+import { type Clock, SYSTEM_CLOCK } from '../clock.ts';
 import type { Log } from './log.ts';
 
 /** The minimum time between similar lines of a throttled log. */
@@ -10,7 +11,7 @@ export interface ThrottleOptions {
   readonly by?: readonly string[];
   /** How many kinds of line are logged per interval. It bounds memory when a field comes from the network. */
   readonly maxKinds?: number;
-  readonly clock?: () => number;
+  readonly clock?: Pick<Clock, 'monotonic'>;
 }
 
 /**
@@ -18,13 +19,12 @@ export interface ThrottleOptions {
  * number of suppressed lines in its `omitted` field.
  */
 export function throttled(log: Log, options: ThrottleOptions = {}): Log {
-  const { intervalMs = LOG_THROTTLE_MS, by = ['peer'], maxKinds = 1_024 } = options;
-  const { clock = () => performance.now() } = options;
+  const { intervalMs = LOG_THROTTLE_MS, by = ['peer'], maxKinds = 1_024, clock = SYSTEM_CLOCK } = options;
   const kinds = new Map<string, { readonly at: number; omitted: number }>();
   return (level, event, fields = {}) => {
     const kind = [event, ...by.map((field) => fields[field])].join(' ');
     const last = kinds.get(kind);
-    const now = clock();
+    const now = clock.monotonic();
     if (last !== undefined && now - last.at < intervalMs) {
       last.omitted += 1;
       return;

@@ -7,6 +7,7 @@
  * as they do any `Pool`. An address can hold all of them, since it may be a proxy, but must give up half when others need them.
  */
 import type { Socket } from 'node:net';
+import type { Clock } from '../clock.ts';
 import { MAX_CLIENTS, MIN_IDLE_MS, RANKS, sharesOf } from '../limits.ts';
 import { IdleList } from './idle-list.ts';
 import { type Holder, Pool, type Rank } from './pool.ts';
@@ -42,6 +43,7 @@ interface OwnedSockets {
 
 export class ConnectionLimits {
   readonly #options: ConnectionLimitsOptions;
+  readonly #clock: Clock;
   readonly #connected = new Map<Socket, OwnedSockets>();
   readonly #shares = new Map<OwnedSockets['owner'], OwnedSockets>();
   readonly #tokens: Pool;
@@ -53,8 +55,9 @@ export class ConnectionLimits {
   readonly #dropped = new WeakSet<Socket>();
   #isFull = false;
 
-  constructor(options: ConnectionLimitsOptions) {
+  constructor(options: ConnectionLimitsOptions, clock: Clock) {
     this.#options = options;
+    this.#clock = clock;
     const { together, ...shares } = sharesOf(options.limit);
     // `enter` enforces the total, and allows for spare connections.
     this.#tokens = new Pool('connections', { ...shares, together: [Infinity, together[1], together[2]] });
@@ -116,7 +119,7 @@ export class ConnectionLimits {
   }
 
   idle(socket: Socket): void {
-    if (this.#connected.has(socket)) this.#idle.idle(socket, performance.now());
+    if (this.#connected.has(socket)) this.#idle.idle(socket, this.#clock.monotonic());
   }
 
   /** Forgets a connection that was closed or upgraded to a link. */
@@ -161,7 +164,7 @@ export class ConnectionLimits {
   }
 
   #closeLongestIdle(isEvictable: (socket: Socket) => boolean): boolean {
-    const socket = this.#idle.find(performance.now() - MIN_IDLE_MS, isEvictable);
+    const socket = this.#idle.find(this.#clock.monotonic() - MIN_IDLE_MS, isEvictable);
     if (socket !== null) this.#close(socket);
     return socket !== null;
   }

@@ -4,6 +4,7 @@
  * ACM Queue 10(5), 2012), a queue that drains is tolerated. spec/base/overload has a scenario that needs each rule.
  */
 import type { Socket } from 'node:net';
+import type { Clock } from '../clock.ts';
 import { MAX_PIPELINED, REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { MEMORY } from '../runtime/memory.ts';
 import type { Holder } from './pool.ts';
@@ -121,12 +122,12 @@ export interface Ticket {
 const DEFAULTS = {
   /** One token's share of the limit on waiting requests, which would otherwise reject only some operations of a request. */
   ceiling: MEMORY.requests / 2,
-  now: () => performance.now(),
   defer: (run: () => void) => queueMicrotask(run),
   accepts: ACCEPTS,
 };
 
 export class Gate {
+  readonly #clock: Pick<Clock, 'monotonic'>;
   readonly #options: typeof DEFAULTS;
   /** Requests start while fewer operations than this are in flight. Losses don't affect it. */
   #window = MIN_WINDOW.usual;
@@ -148,7 +149,8 @@ export class Gate {
   readonly #rotation: Queue[] = [];
   #isScheduled = false;
 
-  constructor(options: Partial<typeof DEFAULTS> = {}) {
+  constructor(clock: Pick<Clock, 'monotonic'>, options: Partial<typeof DEFAULTS> = {}) {
+    this.#clock = clock;
     this.#options = { ...DEFAULTS, ...options };
   }
 
@@ -161,10 +163,10 @@ export class Gate {
 
   /** `cost` is the number of operations. Only a ticket that is returned as `waiting` gets a call of `decided`, which must not throw. */
   enter(holder: Holder, kind: QueueKind, cost: number, caller: Caller, decided: () => void): Ticket {
-    const { ceiling, now } = this.#options;
+    const { ceiling } = this.#options;
     const queue = this.#queueOf(holder, kind);
     const hasRoom = this.hasRoom(cost);
-    const since = hasRoom && kind !== 'single' ? 0 : now();
+    const since = hasRoom && kind !== 'single' ? 0 : this.#clock.monotonic();
     const ticket: Ticket = { state: 'waiting', queue, caller, cost, since, isImpatient: false, decided };
     if (hasRoom) this.#grant(ticket);
     else if (this.#waiting >= ceiling && this.#exceedsShare(queue, ceiling)) this.#shed(ticket);
@@ -186,14 +188,18 @@ export class Gate {
     if (ticket.isImpatient) this.#runningImpatient -= cost;
     this.#period.finished += cost;
     // If the node was quick, a hang-up says nothing about its load.
-    if (queue.kind === 'single' && hasLeft(caller) && this.#options.now() - since >= SLOW_MS + this.#travelMs)
+    if (
+      queue.kind === 'single' &&
+      hasLeft(caller) &&
+      this.#clock.monotonic() - since >= SLOW_MS + this.#travelMs
+    )
       this.#lose(queue);
     this.#schedule();
   }
 
   /** Call this every TICK_MS. `measure` is called once per period. */
   tick(measure: () => Conditions): void {
-    const now = this.#options.now();
+    const now = this.#clock.monotonic();
     if (now - this.#period.start >= PERIOD_MS) this.#adjust(now, measure());
     for (const { waiting } of [...this.#rotation])
       for (let oldest = waiting[0]; oldest && this.#expires(oldest, now); oldest = waiting[0]) {
@@ -233,7 +239,7 @@ export class Gate {
 
   /** A request has waited in vain, which is what tells an overload from a burst, a pause or a cold start. */
   #lose(queue: Queue): void {
-    const now = this.#options.now();
+    const now = this.#clock.monotonic();
     this.#detectStorm(now);
     // Callers that still leave must be waiting to be accepted. Each comes back on a new connection, behind the dead ones.
     if (now < this.#stormEndsAt && this.#waitOf(queue, now) < 2 * WAIT_MS.min)
@@ -319,7 +325,7 @@ export class Gate {
 
   #shed(ticket: Ticket): void {
     ticket.state = 'shed';
-    ticket.queue.wait.noteFailure(this.#options.now(), 0);
+    ticket.queue.wait.noteFailure(this.#clock.monotonic(), 0);
     this.#commonWait.noteShed(ticket.queue);
   }
 

@@ -5,6 +5,8 @@
  * in a later turn. Time slices are refilled at the end of a turn, but only once some work has added up, so a lightly loaded
  * node schedules almost nothing.
  */
+
+import type { Clock } from '../clock.ts';
 import { nextTurn, postpone } from './turns.ts';
 
 /** Each protocol chooses its own unit of work. */
@@ -22,6 +24,7 @@ type Token = object | null;
 
 export class Scheduler {
   readonly limits: SchedulerLimits;
+  readonly #clock: Clock;
   /** Increases whenever time slices are refilled. */
   round = 0;
   /** Units that all connections have spent since then. */
@@ -36,8 +39,9 @@ export class Scheduler {
   /** Units that the queue spent after `maxMs`. They come out of the slice of new requests, so that turns don't get longer. */
   #overtime = 0;
 
-  constructor(limits: SchedulerLimits) {
+  constructor(limits: SchedulerLimits, clock: Clock) {
     this.limits = limits;
+    this.#clock = clock;
   }
 
   spend(units: number): void {
@@ -79,7 +83,7 @@ export class Scheduler {
     const guaranteed = Math.min(this.spent - this.#overtime, perTurn / 2);
     this.spent = 0;
     this.#overtime = 0;
-    const deadline = performance.now() + maxMs;
+    const deadline = this.#clock.monotonic() + maxMs;
     // A connection that uses up its time slice again joins the end of the queue, and must not run twice.
     const queues = [this.#urgent, this.#queue].map((queue) => ({ order: queue.keys(), left: queue.size }));
     // Which queue starts alternates too, because the first connection may use up the whole turn.
@@ -93,7 +97,7 @@ export class Scheduler {
       const before = this.spent;
       resume();
       if (isLate) this.#overtime += this.spent - before;
-      isLate = performance.now() > deadline;
+      isLate = this.#clock.monotonic() > deadline;
       if (this.spent >= perTurn || (isLate && this.spent >= guaranteed)) break;
     }
     // New requests get a shared time slice of their own, so that they don't wait behind a long queue of busy connections.

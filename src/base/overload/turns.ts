@@ -7,6 +7,7 @@
  * The state is global, because the event loop is.
  */
 import type { Server } from 'node:net';
+import type { Clock } from '../clock.ts';
 import { LISTEN_BACKLOG } from '../limits.ts';
 
 /**
@@ -23,7 +24,10 @@ const STUCK_BACKLOG = { ms: 500, iterations: 32 } as const;
 
 /** The connections that wait in the kernel for one port. */
 interface Backlog {
+  readonly clock: Clock;
   readonly since: number;
+  /** When connections were last dropped, or else `since`. */
+  droppedAt: number;
   /** Whether the current iteration has taken one. If not, there are none left. */
   hasMore: boolean;
   /** How many more to close. */
@@ -33,15 +37,20 @@ interface Backlog {
 /** The work that waits until no more connections do. Null unless the node is accepting. */
 let postponed: Record<'requests' | 'turns', (() => void)[]> | null = null;
 const backlogs = new Map<Server, Backlog>();
-let droppedAt = -Infinity;
 let accepted = 0;
 
-export function acceptInBursts(server: Server): void {
+export function acceptInBursts(server: Server, clock: Clock): void {
   const taken = () => {
-    const backlog = backlogs.get(server) ?? { since: performance.now(), hasMore: true, toDrop: 0 };
+    const now = clock.monotonic();
+    const backlog = backlogs.getOrInsert(server, {
+      clock,
+      since: now,
+      droppedAt: now,
+      hasMore: true,
+      toDrop: 0,
+    });
     backlog.hasMore = true;
-    backlogs.set(server, backlog);
-    if (postponed === null) accept();
+    if (postponed === null) accept(clock);
     return backlog;
   };
   server.prependListener('connection', () => {
@@ -54,17 +63,23 @@ export function acceptInBursts(server: Server): void {
   });
 }
 
-function accept(): void {
+function accept(clock: Clock): void {
   postponed = { requests: [], turns: [] };
   const { first, later, lastsMs } = ACCEPT_SLICES;
   const age = ACCEPTS.backlogAge();
-  const isStuck = Math.min(age, performance.now() - droppedAt) >= STUCK_BACKLOG.ms;
+  const isStuck = longestSince('droppedAt') >= STUCK_BACKLOG.ms;
   const iterations = isStuck ? STUCK_BACKLOG.iterations : 1;
-  setImmediate(endIteration, performance.now() + (age < lastsMs ? first : later), iterations);
+  setImmediate(endIteration, clock, clock.monotonic() + (age < lastsMs ? first : later), iterations);
+}
+
+function longestSince(event: 'since' | 'droppedAt'): number {
+  return backlogs
+    .values()
+    .reduce((age, backlog) => Math.max(age, backlog.clock.monotonic() - backlog[event]), 0);
 }
 
 /** @param iterations How many the slice must still have, including this one. */
-function endIteration(deadline: number, iterations: number): void {
+function endIteration(clock: Clock, deadline: number, iterations: number): void {
   for (const [server, backlog] of backlogs) {
     if (!backlog.hasMore) {
       backlogs.delete(server);
@@ -73,13 +88,13 @@ function endIteration(deadline: number, iterations: number): void {
     backlog.hasMore = false;
   }
   const mayHaveMore = backlogs.size > 0;
-  const isOver = iterations <= 1 && performance.now() >= deadline;
-  if (mayHaveMore && !isOver) return void setImmediate(endIteration, deadline, iterations - 1);
+  const isOver = iterations <= 1 && clock.monotonic() >= deadline;
+  if (mayHaveMore && !isOver) return void setImmediate(endIteration, clock, deadline, iterations - 1);
   // This is the order of an ordinary iteration, on which the limits per turn depend.
   const work = [...(postponed?.requests ?? []), ...(postponed?.turns ?? [])];
   postponed = null;
   for (const run of work) run();
-  if (mayHaveMore) accept();
+  if (mayHaveMore) accept(clock);
 }
 
 /** What the gate needs for the connections that wait in the kernel. Times are in milliseconds. */
@@ -87,14 +102,12 @@ export const ACCEPTS = {
   /** How many connections the process has accepted so far. */
   count: (): number => accepted,
   /** For how long some connection has always been waiting to be accepted. */
-  backlogAge(): number {
-    return backlogs.values().reduce((age, { since }) => Math.max(age, performance.now() - since), 0);
-  },
+  backlogAge: (): number => longestSince('since'),
   /** Closes the connections in each backlog of at least this age. Node.js does that cheaply, without creating sockets. */
   drop(age: number): void {
-    droppedAt = performance.now();
     for (const [server, backlog] of backlogs) {
-      if (performance.now() - backlog.since < age || backlog.toDrop > 0) continue;
+      backlog.droppedAt = backlog.clock.monotonic();
+      if (backlog.droppedAt - backlog.since < age || backlog.toDrop > 0) continue;
       backlog.toDrop = LISTEN_BACKLOG;
       server.maxConnections = 0;
     }

@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import type { Clock } from '../clock.ts';
 import { LISTEN_BACKLOG, REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { PeerAuthError } from '../net/peer-auth-error.ts';
 import { adopt, limitReadAhead } from '../net/sockets.ts';
@@ -15,6 +16,7 @@ import { type Tls, tlsServer } from './handshake.ts';
 import { asPeerAuthError, type Security } from './security.ts';
 
 export interface ListenerOptions {
+  readonly clock: Clock;
   readonly security: Security;
   readonly clients: ConnectionLimits;
   /** Receives each connection once it is ready for plain reads and writes. */
@@ -39,16 +41,16 @@ export class Listener {
   }
 
   enter(accepted: Socket): void {
-    const { security, clients, serve, timeoutMs = REQUEST_TIMEOUT_MS } = this.#options;
+    const { clock, security, clients, serve, timeoutMs = REQUEST_TIMEOUT_MS } = this.#options;
     if (!security.isEnabled) {
       serve(adopt(accepted));
       return;
     }
     this.#handshaking.add(accepted);
     clients.enter(accepted);
-    const timer = setTimeout(() => accepted.destroy(), timeoutMs);
+    const timer = clock.setTimeout(() => accepted.destroy(), timeoutMs);
     const leave = () => {
-      clearTimeout(timer);
+      clock.clear(timer);
       clients.leave(accepted);
       this.#handshaking.delete(accepted);
     };
@@ -112,11 +114,12 @@ const ACTIONS = { listen: 'listen', redis: 'listen for the Redis protocol', grpc
 /** Binds `server`. Port 0 picks a free port. */
 export async function bind(
   server: Server,
+  clock: Clock,
   port: number,
   host?: string,
   setting: keyof typeof ACTIONS = 'listen',
 ): Promise<AddressInfo> {
-  acceptInBursts(server);
+  acceptInBursts(server, clock);
   // Otherwise the workers of node:cluster would share the port, even port 0, although each has its own database.
   server.listen({ port, host, exclusive: true, backlog: LISTEN_BACKLOG });
   await once(server, 'listening').catch((cause: Error) => {

@@ -2,6 +2,7 @@
 
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { SYSTEM_CLOCK } from '../../base/clock.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../../base/error-codes.ts';
 import { endWith } from '../../base/net/sockets.ts';
 import type { Security } from '../../base/security/security.ts';
@@ -164,6 +165,6 @@ function reject(socket: Duplex, { status, reason }: LinkRejection, headers: Hell
     'Content-Length': `${Buffer.byteLength(text)}`,
     ...headers,
   };
-  endWith(socket, responseHead(status, fields) + text);
+  endWith(socket, responseHead(status, fields) + text, SYSTEM_CLOCK);
   socket.on('finish', () => socket.destroy());
 }

@@ -2,6 +2,7 @@
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
+import { SYSTEM_CLOCK } from '../../base/clock.ts';
 import { MemoryBudget } from '../../base/overload/memory-budget.ts';
 import { Scheduler } from '../../base/overload/scheduler.ts';
 import { MEMORY } from '../../base/runtime/memory.ts';
@@ -34,7 +35,7 @@ export class GrpcServer {
   readonly #dispatcher: Dispatcher;
   readonly #authenticator: Authenticator;
   readonly #memory: MemoryBudget;
-  readonly #scheduler = new Scheduler({ perConnection: 1, perTurn: GRPC_SHARES_PER_TURN });
+  readonly #scheduler = new Scheduler({ perConnection: 1, perTurn: GRPC_SHARES_PER_TURN }, SYSTEM_CLOCK);
   readonly #listener: Listener;
   readonly #server = createServer({ noDelay: true }, (accepted) => this.#listener.enter(accepted));
   readonly #connections = new Map<Socket, GrpcConnection>();
@@ -49,6 +50,7 @@ export class GrpcServer {
     this.#authenticator = new Authenticator(access, 'grpc');
     this.#memory = new MemoryBudget(memoryLimit);
     this.#listener = new Listener({
+      clock: SYSTEM_CLOCK,
       security,
       clients,
       protocols: ['h2'],
@@ -59,7 +61,7 @@ export class GrpcServer {
 
   /** With port 0, the operating system picks a port. Rejects if the address can't be bound. */
   async listen(port: number, host?: string): Promise<AddressInfo> {
-    const address = await bind(this.#server, port, host, 'grpc');
+    const address = await bind(this.#server, SYSTEM_CLOCK, port, host, 'grpc');
     this.#server.on('error', this.#options.onError);
     return address;
   }

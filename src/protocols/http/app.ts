@@ -61,7 +61,7 @@ export function createHandler(options: AppOptions): Handler {
   const {
     authenticator = new Authenticator(NO_TOKENS),
     metrics = new Metrics(),
-    gate = new Gate(),
+    gate = new Gate(options.service.clock),
     log = () => {},
     certificateExpiry = () => null,
     agent = OPEN.agent({ keepAlive: true }),

@@ -11,6 +11,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { TLSSocket } from 'node:tls';
+import { SYSTEM_CLOCK } from '../../base/clock.ts';
 import {
   KEEP_ALIVE_MS,
   MAX_HEADER_BYTES,
@@ -76,7 +77,7 @@ export class HttpServer {
 
   constructor(handler: Handler, options: HttpServerOptions) {
     const { evicted = () => {}, upgrades, security = OPEN, headTimeoutMs = REQUEST_TIMEOUT_MS } = options;
-    const clients = options.clients ?? new ConnectionLimits(UNLIMITED);
+    const clients = options.clients ?? new ConnectionLimits(UNLIMITED, SYSTEM_CLOCK);
     this.#handler = handler;
     this.#onError = options.onError;
     this.#clients = clients;
@@ -108,6 +109,7 @@ export class HttpServer {
     const httpListeners = server.listeners('connection');
     server.removeAllListeners('connection');
     this.#listener = new Listener({
+      clock: SYSTEM_CLOCK,
       security,
       clients,
       serve: (socket) => this.#accept(socket),
@@ -136,7 +138,7 @@ export class HttpServer {
 
   /** Resolves once the server accepts connections. Port 0 picks a free port. */
   async listen(port: number, host?: string): Promise<AddressInfo> {
-    const address = await bind(this.#server, port, host);
+    const address = await bind(this.#server, SYSTEM_CLOCK, port, host);
     this.#server.on('error', this.#onError);
     return address;
   }

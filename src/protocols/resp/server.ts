@@ -1,6 +1,7 @@
 /** The Redis protocol server (https://redis.io/docs/latest/develop/reference/protocol-spec/). */
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { SYSTEM_CLOCK } from '../../base/clock.ts';
 import { endWith } from '../../base/net/sockets.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { throttled } from '../../base/observe/throttle.ts';
@@ -97,7 +98,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
   const runner = new ScriptRunner({ ...options, interpreter, metrics: scripts.metrics });
   const errors = new ErrorLog(options.log);
   const shared = {
-    gate: new Gate(),
+    gate: new Gate(options.service.clock),
     onShed: () => {},
     ...options,
     interpreter,
@@ -106,7 +107,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
     log: throttled(options.log, { by: ['token'] }),
     cursors: new Cursors(),
     increments: new Increments(options, onError),
-    scheduler: new Scheduler({ perConnection: WORK_PER_CONNECTION, perTurn: WORK_PER_TURN }),
+    scheduler: new Scheduler({ perConnection: WORK_PER_CONNECTION, perTurn: WORK_PER_TURN }, SYSTEM_CLOCK),
     memory: budgetOf(options, () => interpreter.bytes + scripts.bytes),
     get port() {
       return port;
@@ -120,18 +121,19 @@ export function createRespServer(options: RespServerOptions): RespServer {
     const isAdmitted = clients.enter(socket);
     if (isAdmitted)
       connections.set(socket, new RespConnection(socket, { ...shared, access: accessOf(socket, options) }));
-    else endWith(socket.on('error', () => {}).resume(), FULL);
+    else endWith(socket.on('error', () => {}).resume(), FULL, SYSTEM_CLOCK);
     if (isAdmitted && isHeld) socket.pause();
     socket.once('close', () => {
       connections.delete(socket);
       clients.leave(socket);
     });
   };
-  const listener = new Listener({ security, clients, serve, reject: (socket) => requireTls(socket, errors) });
+  const reject = (socket: Socket) => requireTls(socket, errors);
+  const listener = new Listener({ clock: SYSTEM_CLOCK, security, clients, serve, reject });
   const server = createServer({ allowHalfOpen: true }, (accepted) => listener.enter(accepted));
   return {
     async listen(wanted, host) {
-      const address = await bind(server, wanted, host, 'redis');
+      const address = await bind(server, SYSTEM_CLOCK, wanted, host, 'redis');
       server.on('error', onError);
       port = address.port;
       return address;
@@ -169,7 +171,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
 
 function requireTls(socket: Socket, errors: ErrorLog): void {
   errors.inspect({ socket, client: null }, UNPARSED, NO_TLS);
-  endWith(socket.resume(), NO_TLS);
+  endWith(socket.resume(), NO_TLS, SYSTEM_CLOCK);
 }
 
 /** AUTH fails if the token has reached its connection limit. */

@@ -9,6 +9,7 @@ import { Metrics } from '../../../../src/service/statistics/metrics.ts';
 import { TestService } from '../../../app/node/test-service.ts';
 import { connectRaw } from '../../../base/net/raw-client.ts';
 import { TestCluster } from '../../../consensus/engine/test-cluster.ts';
+import { FakeClock } from '../../../fake-clock.ts';
 import { NO_PEERS, recordLog, replies } from '../harness.ts';
 
 /** Either words that are separated by spaces, or the arguments themselves. */
@@ -49,7 +50,7 @@ async function serveNode(cluster: TestCluster, node: string, access: Access, mem
     execute: service.metered(metrics.redis),
     service,
     access,
-    clients: new ConnectionLimits(UNLIMITED),
+    clients: new ConnectionLimits(UNLIMITED, new FakeClock()),
     security: OPEN,
     durability: 'disk',
     scripts: new ScriptCache(NO_PEERS, metrics.scripts),

@@ -25,46 +25,43 @@ const TIMED_OUT = / -\w+ the script (waited over|exceeded its time limit) [^;]+;
 const numbersIn = (text: string) => text.split(' ').map((reply) => Number(reply.slice(1)));
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
-test.serial(
-  'scripts on all nodes and plain increments of one key are atomic, and none starves',
-  async (t) => {
-    const totals: number[] = [];
-    let scriptsLeft = 6;
-    const run = async (node: typeof a, command: Command, goesOn: (sent: number) => boolean) => {
-      const { send } = await node.connect(t);
-      for (let sent = 0; goesOn(sent); sent += 2) totals.push(...numbersIn(await send(command, command)));
-    };
-    await Promise.all([
-      ...[a, b, c, a, b, c].map(async (node) => {
-        await run(node, evalOn('hot', ADD), (sent) => sent < 30);
-        scriptsLeft -= 1;
-      }),
-      ...[a, b, c].map((node) => run(node, 'INCR hot', () => scriptsLeft > 0)),
-    ]);
-    t.deepEqual(
-      totals.toSorted((x, y) => x - y),
-      upTo(totals.length),
-    );
-    const sum = (count: (metrics: typeof a.metrics) => number) =>
-      count(a.metrics) + count(b.metrics) + count(c.metrics);
-    t.is(
-      sum(({ scripts }) => scripts.outcomes.ok),
-      180,
-    );
-    t.is(
-      sum(({ redis }) => redis.changes.counted),
-      totals.length,
-    );
-    const [rounds, conflicts] = [
-      sum(({ scripts }) => scripts.rounds.fast),
-      sum(({ scripts }) => scripts.conflicts),
-    ];
-    // The retry of a conflict always succeeds.
-    t.true(conflicts > 0 && conflicts <= rounds / 2, `${conflicts} conflicts in ${rounds} rounds`);
-  },
-);
+test('scripts on all nodes and plain increments of one key are atomic, and none starves', async (t) => {
+  const totals: number[] = [];
+  let scriptsLeft = 6;
+  const run = async (node: typeof a, command: Command, goesOn: (sent: number) => boolean) => {
+    const { send } = await node.connect(t);
+    for (let sent = 0; goesOn(sent); sent += 2) totals.push(...numbersIn(await send(command, command)));
+  };
+  await Promise.all([
+    ...[a, b, c, a, b, c].map(async (node) => {
+      await run(node, evalOn('hot', ADD), (sent) => sent < 30);
+      scriptsLeft -= 1;
+    }),
+    ...[a, b, c].map((node) => run(node, 'INCR hot', () => scriptsLeft > 0)),
+  ]);
+  t.deepEqual(
+    totals.toSorted((x, y) => x - y),
+    upTo(totals.length),
+  );
+  const sum = (count: (metrics: typeof a.metrics) => number) =>
+    count(a.metrics) + count(b.metrics) + count(c.metrics);
+  t.is(
+    sum(({ scripts }) => scripts.outcomes.ok),
+    180,
+  );
+  t.is(
+    sum(({ redis }) => redis.changes.counted),
+    totals.length,
+  );
+  const [rounds, conflicts] = [
+    sum(({ scripts }) => scripts.rounds.fast),
+    sum(({ scripts }) => scripts.conflicts),
+  ];
+  // The retry of a conflict always succeeds.
+  t.true(conflicts > 0 && conflicts <= rounds / 2, `${conflicts} conflicts in ${rounds} rounds`);
+});
 
-test.serial('a read-only script sees a write that its node has missed, and writes nothing', async (t) => {
+test('a read-only script sees a write that its node has missed, and writes nothing', async (t) => {
   const [writer, reader] = [await a.connect(t), await c.connect(t)];
   cluster.isLost = (_from, to) => to === 'c';
   await writer.send('SET fresh 7');
@@ -81,34 +78,31 @@ test.serial('a read-only script sees a write that its node has missed, and write
   t.true(c.metrics.redis.reads.linearizable.answered >= answered + 2);
 });
 
-test.serial(
-  'a pipeline of commands and of new, cached, slow and undeclared scripts runs in order',
-  async (t) => {
-    const { send } = await b.connect(t);
-    const undeclared = ['EVAL', CALL, '0', 'INCR', 'order'];
-    const kinds = [evalOn('order', ADD), evalOn('order', SLOW_ADD), 'INCR order', undeclared];
-    const pairs = kinds.flatMap((first) => kinds.flatMap((second) => [first, second]));
-    const commands = [...pairs, evalOn('order', `${ADD} -- new`), evalOn('order', ADD)];
-    const text = await send(...commands);
-    // The slow thread has a low priority, so on a busy machine its scripts can time out. Those must leave no gap.
-    const total = commands.length - (text.match(TIMED_OUT)?.length ?? 0);
-    t.is(
-      text.replaceAll(TIMED_OUT, ''),
-      upTo(total)
-        .map((n) => `:${n}`)
-        .join(' '),
-    );
-    t.true(b.metrics.scripts.rounds.slow > 0);
-    // The first connection's scripts may still go to the slow thread.
-    const other = await b.connect(t);
-    t.is(
-      await other.send(evalOn('order', ADD), 'GET order', 'DEL order', evalOn('order', READ)),
-      `:${total + 1} $2 ${total + 1} :1 $-1`,
-    );
-  },
-);
+test('a pipeline of commands and of new, cached, slow and undeclared scripts runs in order', async (t) => {
+  const { send } = await b.connect(t);
+  const undeclared = ['EVAL', CALL, '0', 'INCR', 'order'];
+  const kinds = [evalOn('order', ADD), evalOn('order', SLOW_ADD), 'INCR order', undeclared];
+  const pairs = kinds.flatMap((first) => kinds.flatMap((second) => [first, second]));
+  const commands = [...pairs, evalOn('order', `${ADD} -- new`), evalOn('order', ADD)];
+  const text = await send(...commands);
+  // The slow thread has a low priority, so on a busy machine its scripts can time out. Those must leave no gap.
+  const total = commands.length - (text.match(TIMED_OUT)?.length ?? 0);
+  t.is(
+    text.replaceAll(TIMED_OUT, ''),
+    upTo(total)
+      .map((n) => `:${n}`)
+      .join(' '),
+  );
+  t.true(b.metrics.scripts.rounds.slow > 0);
+  // The first connection's scripts may still go to the slow thread.
+  const other = await b.connect(t);
+  t.is(
+    await other.send(evalOn('order', ADD), 'GET order', 'DEL order', evalOn('order', READ)),
+    `:${total + 1} $2 ${total + 1} :1 $-1`,
+  );
+});
 
-test.serial("a transaction's scripts and commands on one key are atomic", async (t) => {
+test("a transaction's scripts and commands on one key are atomic", async (t) => {
   const transaction = [
     'MULTI',
     'INCR t',
@@ -124,7 +118,7 @@ test.serial("a transaction's scripts and commands on one key are atomic", async 
   for (const text of all) t.regex(text, /^(\+OK (\+QUEUED ){5}\*5 :1 :2 :\d+ :3 :0 ?){5}$/);
 });
 
-test.serial('a script that fails in a transaction changes nothing, and the other commands run', async (t) => {
+test('a script that fails in a transaction changes nothing, and the other commands run', async (t) => {
   const { send } = await b.connect(t);
   const failing = evalOn('f', "redis.call('INCRBY', KEYS[1], 100) error('no')");
   t.regex(
@@ -147,7 +141,7 @@ test.serial('a script that fails in a transaction changes nothing, and the other
     );
 });
 
-test.serial('overload while a script is queued aborts its transaction instead of splitting it', async (t) => {
+test('overload while a script is queued aborts its transaction instead of splitting it', async (t) => {
   const { raw, send } = await b.connect(t, 'shop');
   const client = tokens.authenticate('shop', null) as Client;
   t.is(client.acquire(MAX_WAITING / 2), null);
@@ -157,7 +151,7 @@ test.serial('overload while a script is queued aborts its transaction instead of
   t.regex(await send('EXEC', 'GET shop/split'), /\+QUEUED -NOREPLICAS .* -EXECABORT .* \$-1$/);
 });
 
-test.serial('a script that declares no key or several can use any one key', async (t) => {
+test('a script that declares no key or several can use any one key', async (t) => {
   const { send } = await c.connect(t);
   t.is(await send(['EVAL', 'return #KEYS', '2', 'u', 'v']), ':2');
   t.is(await send(['EVAL', "return redis.call('INCR', KEYS[2])", '2', 'u', 'v']), ':1');
@@ -166,14 +160,14 @@ test.serial('a script that declares no key or several can use any one key', asyn
   t.regex(await send(both, 'MGET u v'), /^-ERR a script may access only one key; .* \*2 \$-1 \$1 4$/);
 });
 
-test.serial('EVAL_RO and EVALSHA_RO cannot write', async (t) => {
+test('EVAL_RO and EVALSHA_RO cannot write', async (t) => {
   const { send } = await a.connect(t);
   t.is(await send('SET ro 1', ['EVAL_RO', READ, '1', 'ro']), '+OK :1');
   for (const command of [['EVAL_RO', ADD, '1', 'ro'], `EVALSHA_RO ${scriptOf(ADD).sha} 1 ro`])
     t.regex(await send(command, 'GET ro'), /^-ERR Write commands are not allowed .* \$1 1$/);
 });
 
-test.serial('a script sees a key expire, even if its own clock is behind', async (t) => {
+test('a script sees a key expire, even if its own clock is behind', async (t) => {
   const { send } = await b.connect(t);
   const window =
     "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('PEXPIRE', KEYS[1], 500) end";
@@ -189,7 +183,7 @@ test.serial('a script sees a key expire, even if its own clock is behind', async
   cluster.setTime(1_001_000);
 });
 
-test.serial('a script does not see a key expire before the leader does', async (t) => {
+test('a script does not see a key expire before the leader does', async (t) => {
   const { send } = await b.connect(t);
   await send('SET early 5 PX 100');
   cluster.testNode('b').time += 100;
@@ -199,14 +193,14 @@ test.serial('a script does not see a key expire before the leader does', async (
   cluster.setTime(1_001_100);
 });
 
-test.serial('scripts that were sent before a half-close still run and reply', async (t) => {
+test('scripts that were sent before a half-close still run and reply', async (t) => {
   const { raw } = await a.connect(t);
   raw.write(bytesOf(evalOn('half', `${ADD} -- half`), evalOn('half', ADD), ['EVAL', 'return 3', '0']));
   raw.endWriting();
   t.regex(replies(await raw.closed()), / end :1 :2 :3$/);
 });
 
-test.serial('an endless script fails at its time limit, and changes nothing', async (t) => {
+test('an endless script fails at its time limit, and changes nothing', async (t) => {
   const { send } = await b.connect(t);
   const endless = evalOn('limit', "redis.call('INCR', KEYS[1]) while true do end");
   const before = b.metrics.scripts.outcomes['time-limit'];
@@ -214,7 +208,7 @@ test.serial('an endless script fails at its time limit, and changes nothing', as
   t.is(b.metrics.scripts.outcomes['time-limit'], before + 1);
 });
 
-test.serial('SCRIPT replies like Redis', async (t) => {
+test('SCRIPT replies like Redis', async (t) => {
   const { send } = await a.connect(t);
   const sha = 'e0e1f9fabfc9d4800c877a703b823ac0578ff8db';
   const exchanges: readonly (readonly [Command, string])[] = [
@@ -242,22 +236,19 @@ test.serial('SCRIPT replies like Redis', async (t) => {
   t.is(await send('SCRIPT FLUSH async', `EVALSHA ${sha} 0`), `+OK ${NO_SCRIPT}`);
 });
 
-test.serial(
-  'in a transaction, a loaded script can be called at once, and a flush waits for EXEC',
-  async (t) => {
-    const { send } = await a.connect(t);
-    const { sha } = scriptOf('return 2');
-    const [load, exists] = [['SCRIPT', 'LOAD', 'return 2'], `SCRIPT EXISTS ${sha}`];
-    t.is(await send('MULTI', load, `EVALSHA ${sha} 0`, 'EXEC'), `+OK +QUEUED +QUEUED *2 $40 ${sha} :2`);
-    t.is(await send('MULTI', 'SCRIPT FLUSH', 'DISCARD', exists), '+OK +QUEUED +OK *1 :1');
-    t.regex(
-      await send('MULTI', exists, 'SCRIPT FLUSH', exists, load, exists, 'EXEC'),
-      /\*5 \*1 :1 \+OK \*1 :0 \$40 \w+ \*1 :1$/,
-    );
-  },
-);
+test('in a transaction, a loaded script can be called at once, and a flush waits for EXEC', async (t) => {
+  const { send } = await a.connect(t);
+  const { sha } = scriptOf('return 2');
+  const [load, exists] = [['SCRIPT', 'LOAD', 'return 2'], `SCRIPT EXISTS ${sha}`];
+  t.is(await send('MULTI', load, `EVALSHA ${sha} 0`, 'EXEC'), `+OK +QUEUED +QUEUED *2 $40 ${sha} :2`);
+  t.is(await send('MULTI', 'SCRIPT FLUSH', 'DISCARD', exists), '+OK +QUEUED +OK *1 :1');
+  t.regex(
+    await send('MULTI', exists, 'SCRIPT FLUSH', exists, load, exists, 'EXEC'),
+    /\*5 \*1 :1 \+OK \*1 :0 \$40 \w+ \*1 :1$/,
+  );
+});
 
-test.serial("a token's permissions apply to each call of a script", async (t) => {
+test("a token's permissions apply to each call of a script", async (t) => {
   const [shop, reader, adder] = [
     await b.connect(t, 'shop'),
     await b.connect(t, 'reader'),
@@ -273,7 +264,7 @@ test.serial("a token's permissions apply to each call of a script", async (t) =>
   t.is(await adder.send(evalOn('shop/a', CALL, 'INCR', 'shop/a')), ':2');
 });
 
-test.serial('SCRIPT FLUSH needs an admin, and a token without counters cannot use scripts', async (t) => {
+test('SCRIPT FLUSH needs an admin, and a token without counters cannot use scripts', async (t) => {
   const [shop, ops, monitor] = [
     await b.connect(t, 'shop'),
     await b.connect(t, 'ops'),
@@ -288,7 +279,7 @@ test.serial('SCRIPT FLUSH needs an admin, and a token without counters cannot us
     t.regex(await monitor.send(command), /^-NOPERM User prometheus /, command);
 });
 
-test.serial('a token that loses a permission cannot use it for what it has queued', async (t) => {
+test('a token that loses a permission cannot use it for what it has queued', async (t) => {
   t.teardown(() => tokens.replace(listOf(TOKENS)));
   const [shop, ops, adder] = [
     await b.connect(t, 'shop'),
@@ -305,7 +296,7 @@ test.serial('a token that loses a permission cannot use it for what it has queue
   await adder.raw.received('-NOAUTH');
 });
 
-test.serial("scripts count toward a token's allowance of new counters only if they create one", async (t) => {
+test("scripts count toward a token's allowance of new counters only if they create one", async (t) => {
   const { send } = await b.connect(t, 'allowance');
   t.is(await send(evalOn('allowance/unused', READ), evalOn('allowance/1', ADD)), '$-1 :1');
   t.regex(
@@ -317,7 +308,7 @@ test.serial("scripts count toward a token's allowance of new counters only if th
 
 const BIG = "return string.rep('x', 500000)";
 
-test.serial('the replies of scripts in an open transaction count toward the memory limit', async (t) => {
+test('the replies of scripts in an open transaction count toward the memory limit', async (t) => {
   const { send } = await b.connect(t, 'shop');
   const replies = await send('MULTI', ...upTo(10).map(() => ['EVAL', BIG, '0']), 'EXEC');
   t.regex(replies, /-EXECABORT Transaction discarded because of a lack of memory\.$/);
@@ -328,7 +319,7 @@ for (const [where, source] of [
   ['their commit', `redis.call('GET', KEYS[1]) ${BIG}`],
   ['an earlier reply', BIG],
 ] as const) {
-  test.serial(`big replies that wait for ${where} count toward the memory limit`, async (t) => {
+  test(`big replies that wait for ${where} count toward the memory limit`, async (t) => {
     const { raw, send } = await b.connect(t, 'shop');
     await send(['SCRIPT', 'LOAD', source], ['SCRIPT', 'LOAD', READ]);
     const deliver = cluster.delay(() => true);
@@ -339,7 +330,7 @@ for (const [where, source] of [
   });
 }
 
-test.serial('a script whose commit times out has an unknown outcome, and is not run again', async (t) => {
+test('a script whose commit times out has an unknown outcome, and is not run again', async (t) => {
   const { send } = await c.connect(t);
   cluster.isLost = (_from, to, message) => to === 'c' && message.type !== 'heartbeat';
   const reply = send(evalOn('lost', ADD));
@@ -354,7 +345,7 @@ test.serial('a script whose commit times out has an unknown outcome, and is not 
   t.is(await send(evalOn('lost', ADD)), ':2');
 });
 
-test.serial('without a majority, only scripts that use no key succeed', async (t) => {
+test('without a majority, only scripts that use no key succeed', async (t) => {
   const { send } = await c.connect(t);
   cluster.isolate('c');
   for (const source of [ADD, READ]) t.regex(await send(evalOn('hot', source)), /^-CLUSTERDOWN /);

@@ -153,12 +153,12 @@ export const BATCH_PARAMETERS = [
 ];
 
 /** The cluster time, as Unix time in milliseconds. It is read only when needed, because that takes a system call. */
-export interface Clock {
+interface CurrentTime {
   readonly now: number;
 }
 
 /** Checks the `BOUND_PARAMETERS` against each other. Calendar limits get their current periods. */
-export function boundsOf(args: Arguments, clock: Clock): Bounds {
+export function boundsOf(args: Arguments, clock: CurrentTime): Bounds {
   const latest = args.derive(boundsWithoutPeriods);
   if (latest.bounds.limits.some(({ type }) => type === 'calendar'))
     latest.bounds = boundsAt(latest.bounds, clock.now);

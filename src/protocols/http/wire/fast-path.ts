@@ -11,6 +11,7 @@
 
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { SYSTEM_CLOCK } from '../../../base/clock.ts';
 import { KEEP_ALIVE_MS, MAX_PIPELINED, RANKS, SEND_TIMEOUT_MS } from '../../../base/limits.ts';
 import { receive, stopReceiving } from '../../../base/net/sockets.ts';
 import type { Rank } from '../../../base/overload/pool.ts';
@@ -98,11 +99,14 @@ export class HttpConnections {
   /** While true, each connection closes after its next response. */
   isStopping = false;
   /** The unit of work is one parsed byte. */
-  readonly scheduler = new Scheduler({
-    perConnection: HTTP_BYTES_PER_TURN,
-    perTurn: ALL_HTTP_BYTES_PER_TURN,
-    maxMs: HTTP_TURN_MS,
-  });
+  readonly scheduler = new Scheduler(
+    {
+      perConnection: HTTP_BYTES_PER_TURN,
+      perTurn: ALL_HTTP_BYTES_PER_TURN,
+      maxMs: HTTP_TURN_MS,
+    },
+    SYSTEM_CLOCK,
+  );
   readonly #connections = new Map<Socket, HttpConnection>();
   /** By rank, the bytes that each connection buffers. The connection that has been buffering longest comes first. */
   readonly #buffering = Object.values(RANKS).map(() => new Map<HttpConnection, number>());

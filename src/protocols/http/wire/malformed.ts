@@ -1,6 +1,7 @@
 /** Error responses for requests that could not be parsed, which are written directly to the socket. */
 
 import type { Socket } from 'node:net';
+import { SYSTEM_CLOCK } from '../../../base/clock.ts';
 import { MAX_HEADER_BYTES, MAX_URL_BYTES } from '../../../base/limits.ts';
 import { endWith } from '../../../base/net/sockets.ts';
 import { type HttpResponse, problem, reasonPhrase } from '../response.ts';
@@ -57,5 +58,5 @@ export function rejectConnection(socket: Socket, { status, headers, text }: Http
     'Content-Type: text/plain; charset=utf-8',
     `Content-Length: ${Buffer.byteLength(text)}`,
   ];
-  endWith(socket, `${head.join('\r\n')}\r\n\r\n${text}`);
+  endWith(socket, `${head.join('\r\n')}\r\n\r\n${text}`, SYSTEM_CLOCK);
 }

@@ -1,0 +1,50 @@
+/**
+ * A test file's name says how it runs:
+ *
+ * | Name               | Runs in                 | Its process | Time |
+ * | ------------------ | ----------------------- | ----------- | ---- |
+ * | `x.test.ts`        | `npm test`              | a shard     | fake |
+ * | `x.solo.test.ts`   | `npm test`              | its own     | real |
+ * | `x.slow.test.ts`   | `npm run test:extended` | its own     | fake |
+ * | `x.system.test.ts` | `npm run test:extended` | its own     | real |
+ */
+import { globSync, readFileSync } from 'node:fs';
+
+export type Kind = 'unit' | 'solo' | 'slow' | 'system';
+
+const ALL = 'spec/**/*.test.ts';
+const SHARDS = 'spec/runner/shards/*.ts';
+/** The imports of a file whose cases depend on the seed. */
+const SEEDED = /from '(fast-check|.*\/(extent|properties|seed)\.ts)'/;
+
+export function kindOf(file: string): Kind {
+  return (/\.(solo|slow|system)\.test\.ts$/.exec(file)?.[1] as Kind | undefined) ?? 'unit';
+}
+
+/** The test files of these kinds, relative to the repository, and in order. */
+export function filesOfKind(...kinds: readonly Kind[]): string[] {
+  return globSync(ALL)
+    .filter((file) => kinds.includes(kindOf(file)))
+    .sort();
+}
+
+export function shards(): string[] {
+  return globSync(SHARDS).sort();
+}
+
+/** What AVA runs for a value of QUORATE_TESTS. */
+export function filesOf(tier: string | undefined): string[] {
+  switch (tier) {
+    case 'quick':
+      return [SHARDS, ...filesOfKind('solo')];
+    case 'extended':
+      return filesOfKind('slow', 'system');
+    case 'search':
+      return globSync(ALL).filter((file) => SEEDED.test(readFileSync(file, 'utf8')));
+    case 'full':
+    case undefined:
+      return [ALL];
+    default:
+      throw new RangeError(`QUORATE_TESTS must be quick, extended, search or full, but is "${tier}"`);
+  }
+}
