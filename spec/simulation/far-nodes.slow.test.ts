@@ -10,6 +10,7 @@ import type { NodeService } from '../../src/service/api/service.ts';
 import { type Client, NO_TOKENS } from '../../src/service/auth/access.ts';
 import { ProtocolMetrics, ScriptMetrics } from '../../src/service/statistics/metrics.ts';
 import { RequestRecorder } from '../../src/service/statistics/recorder.ts';
+import { FakeClock } from '../fake-clock.ts';
 import { all, keyed, keyOf, part } from '../service/api/cluster.ts';
 import { type Machine, MeshCluster } from './counter/partial/mesh-cluster.ts';
 
@@ -144,7 +145,7 @@ for (const layout of [
 test('a flood of keyed writes to one counter is shed, and exactly the rest is counted', (t) => {
   const { cluster, nodes } = apart(200, 100, 150);
   const metrics = new ProtocolMetrics();
-  const recorder = new RequestRecorder(metrics);
+  const recorder = new RequestRecorder(metrics, new FakeClock());
   const { changes } = metrics;
   for (let ms = 0; ms < 4_000; ms += 1) {
     for (const { node, execute } of nodes) {

@@ -8,6 +8,7 @@ import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { uuidAt } from '../../../testbed/uuids.ts';
 import { delayedWrites, type TestServiceOptions } from '../../app/node/test-service.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 import { command, replies, serveResp } from '../../protocols/resp/harness.ts';
 import { tokensOf } from './access.ts';
@@ -166,13 +167,10 @@ test('support can block a customer with an idempotency key, however far the acti
 });
 
 test('a charge that is returned after its period has ended adds nothing to the next', (t) => {
-  let now = 0;
-  performance.now = () => now;
-  t.teardown(() => void Reflect.deleteProperty(performance, 'now'));
-  const charges = new Charges();
-  const settle = charges.reserve([], 1, 1);
-  now += ALLOWANCE_PERIOD_MS;
-  t.true(charges.add(['a'], 1));
+  const [clock, charges] = [new FakeClock(), new Charges()];
+  const settle = charges.reserve([], 1, 1, clock);
+  clock.advance(ALLOWANCE_PERIOD_MS);
+  t.true(charges.add(['a'], 1, clock));
   settle?.(0);
-  t.false(charges.add(['b'], 1));
+  t.false(charges.add(['b'], 1, clock));
 });

@@ -5,12 +5,13 @@ import { HISTORY_INTERVAL_MS } from '../../../src/base/limits.ts';
 import { PEER_MESSAGES } from '../../../src/service/api/peer-messages.ts';
 import { ClusterHistory, type HistoryPeers } from '../../../src/service/statistics/cluster-history.ts';
 import { ActivityHistory, HISTORY_MS } from '../../../src/service/statistics/history.ts';
+import { FakeClock } from '../../fake-clock.ts';
 
 const NONE = { counted: 0, pending: 0, rejected: 0, failed: 0, reads: 0, decided: 0, decidedSeconds: 0 };
 
 /** Three nodes that share 30 writes per second among those that are running. Their clocks are minutes apart. */
 function cluster() {
-  const clock = { now: 0, offset: 0 };
+  const [clock, wall] = [new FakeClock({ now: 0 }), { offset: 0 }];
   const sent = { messages: 0 };
   const nodes = new Map<string, { own: ActivityHistory; shared: ClusterHistory; counted: number }>();
   const peersOf = (id: string): HistoryPeers => ({
@@ -22,15 +23,15 @@ function cluster() {
   });
   const start = (id: string) => {
     const own = new ActivityHistory();
-    nodes.set(id, { own, shared: new ClusterHistory(own, () => clock.now), counted: 0 });
+    nodes.set(id, { own, shared: new ClusterHistory(own, clock), counted: 0 });
     for (const [other, { shared }] of nodes) if (other !== id) shared.linkUp(id);
   };
   const run = (intervals: number, writes = 60) => {
     for (let left = intervals; left > 0; left -= 1) {
-      clock.now += HISTORY_INTERVAL_MS;
+      clock.advance(HISTORY_INTERVAL_MS);
       for (const [id, node] of nodes) {
         node.counted += writes / nodes.size;
-        node.own.add(clock.now + clock.offset + 60_000 * id.charCodeAt(0), {
+        node.own.add(clock.wall() + wall.offset + 60_000 * id.charCodeAt(0), {
           ...NONE,
           counted: node.counted,
         });
@@ -41,10 +42,10 @@ function cluster() {
   const chartAt = (id: string) =>
     mergeHistories(
       { intervalMs: HISTORY_INTERVAL_MS, nodes: nodes.get(id)?.shared.all ?? [] },
-      clock.now,
+      clock.wall(),
     ).map(({ counted }) => counted);
   for (const id of 'abc') start(id);
-  return { clock, sent, nodes, start, run, chartAt };
+  return { wall, sent, nodes, start, run, chartAt };
 }
 
 test('the chart keeps the traffic of a node that is down, and of one that has restarted', (t) => {
@@ -74,7 +75,7 @@ test('an interval with any kind of request is sent', (t) => {
     const own = new ActivityHistory();
     own.add(0, { ...NONE, [kind]: 1 });
     const sent: string[] = [];
-    new ClusterHistory(own).share({
+    new ClusterHistory(own, new FakeClock()).share({
       alive: () => new Set(['b']),
       sendApplicationMessage: (to) => void sent.push(to),
     });
@@ -136,16 +137,16 @@ test('a node that is gone is forgotten, and the others keep a bounded number of 
 });
 
 test('after the clocks are set back, the chart shows the new samples', (t) => {
-  const { clock, run, chartAt } = cluster();
+  const { wall, run, chartAt } = cluster();
   run(3);
-  clock.offset = -3_600_000;
+  wall.offset = -3_600_000;
   run(2);
   t.deepEqual(chartAt('a'), [30]);
 });
 
 test('a message that is not a history is malformed', (t) => {
   const message = { kind: PEER_MESSAGES.requestCounts, payload: Buffer.from('{"about":"sender"}') };
-  t.throws(() => new ClusterHistory(new ActivityHistory()).receive('a', message), {
+  t.throws(() => new ClusterHistory(new ActivityHistory(), new FakeClock()).receive('a', message), {
     instanceOf: MalformedError,
   });
 });

@@ -130,7 +130,7 @@ function healthChecker({ service }: Api): MethodHandler<{ service: string }> {
 function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
   const { service, metrics, inFlightLimit = MEMORY.grpcBytes * GRPC_IN_FLIGHT_SHARE } = options;
   const { gate = new Gate(options.service.clock), onShed, onError } = options;
-  const logs = gatewayLogs(options.log);
+  const logs = gatewayLogs(options.log, service.clock);
   const onUnmatched = unmatchedReporter(metrics.policies, options.log);
   const pool = new Pool('bytes in flight', sharesOf(inFlightLimit));
   return (request, done, call, length) => {

@@ -227,7 +227,8 @@ function unlimited({ counter, add, source }: Hit, context: RateLimitContext, don
   const shadow = service.shadowOf(counter);
   if (shadow === null) onUnmatched(source);
   if (shadow === null || isQuery(add)) return void done();
-  const mayWrite = service.peek(shadowName(counter))?.value.exists || client.mayCreateShadow(counter);
+  const mayWrite =
+    service.peek(shadowName(counter))?.value.exists || client.mayCreateShadow(counter, service.clock);
   service.shadow.judgeOnly(counter, add, mayWrite, client, done);
 }
 

@@ -1,6 +1,7 @@
 /** The check of a gateway's end user against a limit. `/gateway` and Envoy's rate limit service only translate its decision. */
 
 import { randomUUID } from 'node:crypto';
+import type { Clock } from '../../base/clock.ts';
 import { DEFAULT_HOLD_TTL_MS, JOB_RETENTION_MS } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { throttled } from '../../base/observe/throttle.ts';
@@ -84,13 +85,13 @@ export interface Unjudged {
 }
 
 /** Gateways rarely log a response's body, so this is where an operator finds the cause. Each log has a budget of its own. */
-export function gatewayLogs(log: Log) {
-  const byReason = () => throttled(log, { by: ['reason'], maxKinds: MAX_LOGGED_GATEWAY_PROBLEMS });
+export function gatewayLogs(log: Log, clock: Clock) {
+  const byReason = () => throttled(log, { by: ['reason'], maxKinds: MAX_LOGGED_GATEWAY_PROBLEMS, clock });
   return {
     invalid: byReason(),
     rejected: byReason(),
     failed: byReason(),
-    byPolicy: throttled(log, { by: ['policy'] }),
+    byPolicy: throttled(log, { by: ['policy'], clock }),
   };
 }
 

@@ -53,7 +53,7 @@ interface Overseen {
   oversight: Oversight;
 }
 
-type GovernorHost = Pick<NodeService, 'policyOf' | 'policyMetrics' | 'peek'>;
+type GovernorHost = Pick<NodeService, 'clock' | 'policyOf' | 'policyMetrics' | 'peek'>;
 
 /** Applies a node's policies to writes, and the `assign` permission to the counters that need it. */
 export class Governor {
@@ -64,7 +64,7 @@ export class Governor {
   constructor(node: GovernorHost, log: Log) {
     this.#node = node;
     this.#log = log;
-    this.#throttledLog = throttled(log, { by: ['policy'] });
+    this.#throttledLog = throttled(log, { by: ['policy'], clock: node.clock });
   }
 
   /** Gives a write its policies, guards and author. One that needs none passes as it is. */

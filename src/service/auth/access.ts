@@ -1,5 +1,6 @@
 /** Client permissions and allowances. Each protocol checks permissions before it calls `execute`, which checks `assign`. */
 
+import type { Clock } from '../../base/clock.ts';
 import { MAX_CONCURRENT_LISTS, MAX_WATCHERS, RANKS, sharesOf, URGENT_HEADROOM } from '../../base/limits.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { type Holder, Pool, type Rank } from '../../base/overload/pool.ts';
@@ -153,9 +154,9 @@ export class Client implements Holder {
   }
 
   /** Charges a shadow counter that has no real one. These are counted apart, so that they never use up `newCounters`. */
-  mayCreateShadow(counter: string): boolean {
+  mayCreateShadow(counter: string, clock: Clock): boolean {
     const allowance = this.permissions?.newCounters;
-    return allowance === undefined || this.#shadows.add([counter], allowance);
+    return allowance === undefined || this.#shadows.add([counter], allowance, clock);
   }
 
   /** `service.watch` within this token's allowance. */

@@ -1,5 +1,6 @@
 /** Limits how many counters and keys a token creates per minute on this node, because each takes space on every node. */
 
+import type { Clock } from '../../base/clock.ts';
 import { ALLOWANCE_PERIOD_MS } from '../../base/limits.ts';
 import { hasData } from '../../counter/ops/restore.ts';
 import { NOTHING, visibleValue } from '../../counter/value.ts';
@@ -56,7 +57,8 @@ export class CreationAllowances {
       findMissing(api.execute, countersOf(request), (missing) => {
         const isFree =
           missing.length === 0 || !mayStoreRecord(underPolicies(request, api.service), api.service.now);
-        if (isFree || this.#counters.add(missing, newCounters)) this.#chargeKeys(api, newKeys, request, done);
+        if (isFree || this.#counters.add(missing, newCounters, api.service.clock))
+          this.#chargeKeys(api, newKeys, request, done);
         else this.#onlyIfRetry(api.execute, request, `${newCounters} new counters per minute`, done);
       });
     }
@@ -76,7 +78,7 @@ export class CreationAllowances {
     if (allowance === undefined) return void execute(request, done);
     const isChange = mayChangeAccount(request, this.#token);
     const changes = isChange ? expectedChanges(request, service) : 0;
-    const settle = this.#keys.reserve(entriesOf(request), changes, allowance);
+    const settle = this.#keys.reserve(entriesOf(request), changes, allowance, service.clock);
     if (settle !== null)
       return void execute(request, (result) => {
         if (isChange) settle(storedChanges(request, result, service) ?? changes);
@@ -92,20 +94,25 @@ export class CreationAllowances {
 
 /** What was charged to one allowance in the current period. */
 export class Charges {
-  /** `start` is by `performance.now()`. */
+  /** `start` is by `Clock.monotonic`. */
   #period = { start: -Infinity, names: new Set<string>(), unnamed: 0 };
 
   /** Charges all of `names`, each once per period. Returns false and charges none if that would exceed `allowance`. */
-  add(names: readonly string[], allowance: number): boolean {
-    return this.reserve(names, 0, allowance) !== null;
+  add(names: readonly string[], allowance: number, clock: Clock): boolean {
+    return this.reserve(names, 0, allowance, clock) !== null;
   }
 
   /**
    * Like `add`, but for a request that is expected to make `changes`. It costs one for each, which covers as many of its `names`.
    * Returns a function that corrects the charge with the actual number, or null if the request doesn't fit.
    */
-  reserve(names: readonly string[], changes: number, allowance: number): ((actual: number) => void) | null {
-    const now = performance.now();
+  reserve(
+    names: readonly string[],
+    changes: number,
+    allowance: number,
+    clock: Clock,
+  ): ((actual: number) => void) | null {
+    const now = clock.monotonic();
     if (now - this.#period.start >= ALLOWANCE_PERIOD_MS)
       this.#period = { start: now, names: new Set(), unnamed: 0 };
     const period = this.#period;

@@ -1,6 +1,7 @@
 /** The token file: its format, the permissions that it grants, and reloading it. */
 import { createHash, randomBytes } from 'node:crypto';
 import * as z from 'zod';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import { MAX_NAME_BYTES, MAX_PREFIXES, MAX_TOKENS, MAX_TOKENS_FILE_BYTES, RANKS } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
@@ -117,13 +118,12 @@ export class Tokens implements Access {
   readonly #revoked = new Map<string, string>();
   #names: ReadonlySet<string | null> = new Set();
   readonly #pools = new Pools();
-  readonly #log: Log;
+  readonly #log: Log | undefined;
 
-  constructor(log: Log = () => {}) {
-    this.#log = throttled(log, {
-      by: ['protocol', 'from', 'token', 'reason'],
-      maxKinds: MAX_LOGGED_AUTH_FAILURES,
-    });
+  /** Failures to authenticate go to `log`. */
+  constructor(log?: Log, clock: Clock = SYSTEM_CLOCK) {
+    const by = ['protocol', 'from', 'token', 'reason'];
+    this.#log = log && throttled(log, { by, maxKinds: MAX_LOGGED_AUTH_FAILURES, clock });
   }
 
   authenticate(secret: string, name: string | null): Client | null {
@@ -144,7 +144,7 @@ export class Tokens implements Access {
         : secret
           ? 'unknown token'
           : 'no token';
-    this.#log('warn', 'authentication failed', { protocol, from, token, reason });
+    this.#log?.('warn', 'authentication failed', { protocol, from, token, reason });
   }
 
   /** The new permissions apply immediately, including to connected clients. */

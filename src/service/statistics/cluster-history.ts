@@ -5,6 +5,7 @@
  */
 
 import { z } from 'zod';
+import type { Clock } from '../../base/clock.ts';
 import { parseJson } from '../../base/json.ts';
 import { HISTORY_INTERVAL_MS } from '../../base/limits.ts';
 import type { ApplicationMessage, NodeId } from '../../consensus/index.ts';
@@ -50,13 +51,13 @@ export interface HistoryPeers {
 
 export class ClusterHistory {
   readonly #own: ActivityHistory;
-  readonly #clock: () => number;
+  readonly #clock: Clock;
   /** By node. RECEIVER has this node's own, including those from before its restart. `endedAt` is by `#clock`. */
   readonly #nodes = new Map<string, { readonly endedAt: number; readonly samples: readonly Sample[] }>();
   /** The peers that have been linked, and not yet sent what they may lack. */
   readonly #behind = new Set<NodeId>();
 
-  constructor(own: ActivityHistory, clock = () => performance.now()) {
+  constructor(own: ActivityHistory, clock: Clock) {
     this.#own = own;
     this.#clock = clock;
   }
@@ -71,7 +72,7 @@ export class ClusterHistory {
     const latest = { ageMs: 0, samples: this.#own.samples.slice(-1) };
     this.#merge(RECEIVER, latest);
     for (const [node, { endedAt }] of this.#nodes)
-      if (this.#clock() - endedAt > HISTORY_MS) this.#nodes.delete(node);
+      if (this.#clock.monotonic() - endedAt > HISTORY_MS) this.#nodes.delete(node);
     send(peers, peers.alive(), SENDER, latest);
     for (const peer of [...this.#behind].slice(0, PEERS_PER_INTERVAL)) this.#catchUp(peer, peers);
   }
@@ -103,12 +104,12 @@ export class ClusterHistory {
 
   #historyOf(node: string): NodeHistory | undefined {
     const known = this.#nodes.get(node);
-    return known && { ageMs: this.#clock() - known.endedAt, samples: known.samples };
+    return known && { ageMs: this.#clock.monotonic() - known.endedAt, samples: known.samples };
   }
 
   #merge(node: string, { ageMs, samples }: NodeHistory): void {
     const known = this.#nodes.get(node) ?? { endedAt: -Infinity, samples: [] };
-    const endedAt = this.#clock() - ageMs;
+    const endedAt = this.#clock.monotonic() - ageMs;
     const latest = endedAt > known.endedAt ? (samples.at(-1)?.time ?? Infinity) : Infinity;
     // The node's clock may have been set back.
     const kept = known.samples.filter(({ time }) => time <= latest);

@@ -1,5 +1,6 @@
 /** Request counts and latencies since the node started. */
 
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import { Histogram } from '../../base/observe/prometheus.ts';
 import type { WriteOutcome } from '../api/outcome.ts';
 import { Activity } from './activity.ts';
@@ -107,7 +108,7 @@ export interface BackupStats {
 export class Metrics {
   readonly activity = new Activity();
   readonly history = new ActivityHistory();
-  readonly clusterHistory = new ClusterHistory(this.history);
+  readonly clusterHistory: ClusterHistory;
   readonly policies = new PolicyMetrics();
   readonly rejections = new Rejections();
   readonly http = new ProtocolMetrics(this.activity, this.policies, this.rejections);
@@ -135,6 +136,10 @@ export class Metrics {
   backup: BackupStats | null = null;
   /** The files that the node reloads, by their label. Those that it doesn't use are null or false. */
   files: Readonly<Record<string, { readonly isRejected: boolean } | null | false>> = {};
+
+  constructor(clock: Clock = SYSTEM_CLOCK) {
+    this.clusterHistory = new ClusterHistory(this.history, clock);
+  }
 
   /** Ends an interval of `history`, and of the recent failures and customers, at `time`, which is Unix time in milliseconds. */
   sample(time: number): void {

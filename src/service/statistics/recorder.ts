@@ -1,5 +1,6 @@
 /** Records the requests of one protocol in its metrics. */
 
+import type { Clock } from '../../base/clock.ts';
 import {
   type BatchedOperation,
   boundsIn,
@@ -17,35 +18,36 @@ import type { ProtocolMetrics } from './metrics.ts';
 import type { OnThreshold } from './policy-metrics.ts';
 
 const SETTLED = Promise.resolve();
-let reading: number | null = null;
-
-function forgetReading(): void {
-  reading = null;
-}
-
-/** Requests begin and end by the hundred, so those of one callback share a reading of the clock. */
-function coarseNow(): number {
-  if (reading === null) {
-    reading = performance.now();
-    void SETTLED.then(forgetReading);
-  }
-  return reading;
-}
 
 export class RequestRecorder {
   readonly #metrics: ProtocolMetrics;
   readonly #onThreshold: OnThreshold | undefined;
+  readonly #clock: Clock;
+  #reading: number | null = null;
+  readonly #forgetReading = (): void => {
+    this.#reading = null;
+  };
 
-  constructor(metrics: ProtocolMetrics, onThreshold?: OnThreshold) {
+  constructor(metrics: ProtocolMetrics, clock: Clock, onThreshold?: OnThreshold) {
     this.#metrics = metrics;
+    this.#clock = clock;
     this.#onThreshold = onThreshold;
+  }
+
+  /** Requests begin and end by the hundred, so those of one callback share a reading of the clock. */
+  #coarseNow(): number {
+    if (this.#reading === null) {
+      this.#reading = this.#clock.monotonic();
+      void SETTLED.then(this.#forgetReading);
+    }
+    return this.#reading;
   }
 
   /** Counts a request for counters as in flight. Returns the `startedAt` for `end`. */
   begin(request: Request): number {
     if (request.type === 'local read') return 0;
     this.#metrics.waiting += commandsIn(request);
-    return coarseNow();
+    return this.#coarseNow();
   }
 
   end(request: Request, result: Result, startedAt: number): void {
@@ -54,7 +56,7 @@ export class RequestRecorder {
       metrics.reads.local[result.type === 'read' ? 'answered' : 'failed'] += 1;
       return;
     }
-    const seconds = (coarseNow() - startedAt) / 1_000;
+    const seconds = (this.#coarseNow() - startedAt) / 1_000;
     const count = commandsIn(request);
     metrics.waiting -= count;
     if (result === COUNTER_OVERLOADED) metrics.shed += count;

@@ -54,7 +54,7 @@ export const gatewayRoutes: readonly Route[] = [
   },
 ];
 
-const logsOf = perApp(({ log }) => gatewayLogs(log));
+const logsOf = perApp(({ log, service }) => gatewayLogs(log, service.clock));
 
 function serve(call: Call, done: Respond): void {
   const { app, client } = call;
