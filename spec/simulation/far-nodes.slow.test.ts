@@ -77,6 +77,7 @@ function scripts(cluster: MeshCluster, node: Machine): Call {
     },
     peek: (counter: string) => latestValue(valueIn(node.core.peek(counter) ?? zero), host.time),
     policyOf: () => null,
+    clock: { monotonic: () => cluster.agenda.now } as NodeService['clock'],
   } as Partial<NodeService> as NodeService;
   const schedule = (act: () => void) => cluster.agenda.after(1, () => host.run(host.proc, act));
   const run: Interpreter['run'] = ({ jobs }, _, done) =>
@@ -96,7 +97,7 @@ function scripts(cluster: MeshCluster, node: Machine): Call {
         throw error;
       },
     },
-    { now: () => cluster.agenda.now, schedule },
+    schedule,
   );
   const [caller, client] = [new ScriptCaller(1, () => {}), NO_TOKENS.anonymous as Client];
   return (done) =>

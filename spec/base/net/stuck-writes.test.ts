@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { mock } from 'node:test';
 import test from 'ava';
+import { SYSTEM_CLOCK } from '../../../src/base/clock.ts';
 import { LINGER_MS, SEND_TIMEOUT_MS } from '../../../src/base/limits.ts';
 import { ConnectionLimits, UNLIMITED } from '../../../src/base/overload/connection-limits.ts';
 import { OPEN, type Security } from '../../../src/base/security/security.ts';
@@ -58,7 +59,7 @@ for (const [what, reject] of Object.entries(REJECTIONS)) {
 test('a Redis connection that is ending is closed once its replies stop being sent', (t) => {
   withMockTimers((tick) => {
     const { socket, completeWrite } = stuckSocket();
-    const output = new Output(socket, () => {});
+    const output = new Output(socket, SYSTEM_CLOCK, () => {});
     output.write('+first\r\n');
     output.write('+second\r\n');
     output.end();

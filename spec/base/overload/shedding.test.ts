@@ -8,6 +8,7 @@ import { Metrics } from '../../../src/service/statistics/metrics.ts';
 import { eventually } from '../../../testbed/cluster/processes.ts';
 import { framed, hit } from '../../../testbed/grpc-client.ts';
 import { delayedWrites } from '../../app/node/test-service.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { serveGrpc } from '../../protocols/grpc/serve.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 import { command, replies, serveResp } from '../../protocols/resp/harness.ts';
@@ -129,7 +130,8 @@ test('gRPC: a shed call is UNAVAILABLE, and health checks still pass', async (t)
 
 test('gRPC: a call that outlasts its deadline counts as abandoned, even if no cancellation has arrived', (t) => {
   const stream = { closed: false, destroyed: false } as ServerHttp2Stream;
-  const isAbandoned = (timeout: string) => new GrpcCall(stream, { 'grpc-timeout': timeout }).isAbandoned;
+  const isAbandoned = (timeout: string) =>
+    new GrpcCall(stream, { 'grpc-timeout': timeout }, new FakeClock()).isAbandoned;
   t.deepEqual(['0m', '1H'].map(isAbandoned), [true, false]);
 });
 

@@ -8,7 +8,6 @@ import { NO_TOKENS } from '../../../src/service/auth/access.ts';
 import { ProtocolMetrics } from '../../../src/service/statistics/metrics.ts';
 import { GrpcClient } from '../../../testbed/grpc-client.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../../app/node/test-service.ts';
-import { FakeClock } from '../../fake-clock.ts';
 
 export async function serveGrpc(
   t: ExecutionContext,
@@ -20,7 +19,7 @@ export async function serveGrpc(
   const server = new GrpcServer({
     ...apiOf(service),
     access: NO_TOKENS,
-    clients: new ConnectionLimits(UNLIMITED, new FakeClock()),
+    clients: new ConnectionLimits(UNLIMITED, service.clock),
     security: OPEN,
     metrics: new ProtocolMetrics(),
     log: () => {},
@@ -29,7 +28,11 @@ export async function serveGrpc(
     ...options,
   });
   const { port } = await server.listen(0, '127.0.0.1');
-  t.teardown(() => server.stop(0));
+  t.teardown(() => {
+    const stopped = server.stop(0);
+    service.clock.advance(1);
+    return stopped;
+  });
   const connect = (clientOptions?: ConstructorParameters<typeof GrpcClient>[1]) => {
     const client = new GrpcClient(`127.0.0.1:${port}`, clientOptions);
     t.teardown(() => client.close());

@@ -20,7 +20,8 @@ import { ScriptMetrics } from '../../../src/service/statistics/metrics.ts';
 import { operationsText } from '../../../src/service/trace/events.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../../app/node/test-service.ts';
 import { connectRaw, type RawClient } from '../../base/net/raw-client.ts';
-import { FakeClock } from '../../fake-clock.ts';
+import type { FakeClock } from '../../fake-clock.ts';
+import { FakeWorker } from './scripts/fake-worker.ts';
 
 export const NO_PEERS = { alive: () => new Set<string>(), send: () => {} };
 
@@ -62,25 +63,33 @@ export async function serveResp(
   const errors: unknown[] = [];
   const { log, ...logged } = recordLog();
   const onError = (error: unknown) => errors.push(error);
-  const scripts = new ScriptCache(NO_PEERS, new ScriptMetrics());
+  const scripts = new ScriptCache(NO_PEERS, new ScriptMetrics(), service.clock);
   const server = createRespServer({
     ...apiOf(service),
     access,
-    clients: new ConnectionLimits(limits, new FakeClock()),
+    clients: new ConnectionLimits(limits, service.clock),
     security,
     durability,
     scripts,
     memoryLimit,
     luaBytes,
     freeBytes,
+    startWorker: (thread) => new FakeWorker(thread, service.clock),
     ...(gate && { gate }),
     log,
     onError,
   });
   const { port } = await server.listen(0, '127.0.0.1');
-  t.teardown(() => server.stop(0));
+  t.teardown(() => stopAtOnce(server, service.clock));
   const connect = () => connectRaw(t, port);
   return { server, port, service, scripts, errors, ...logged, connect, client: await connect() };
+}
+
+/** Drops the connections that don't close by themselves. */
+export function stopAtOnce(server: Pick<RespServer, 'stop'>, clock: FakeClock): Promise<number> {
+  const stopped = server.stop(0);
+  clock.advance(1);
+  return stopped;
 }
 
 /** How `calls` shows `times` pipelined INCRBYs. */

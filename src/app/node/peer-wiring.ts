@@ -1,5 +1,6 @@
 /** Connects the parts that talk to their counterparts on other nodes to the links. */
 
+import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/observe/log.ts';
 import type { CredentialPeers } from '../../base/security/credential-reload.ts';
 import type { Security } from '../../base/security/security.ts';
@@ -16,7 +17,7 @@ import { Regions } from './regions.ts';
 import type { Service } from './service.ts';
 
 /** Even a node without `--redis` has one, so that scripts outlive the nodes that use them. */
-export function createScriptCache(links: () => Links, metrics: Metrics): ScriptCache {
+export function createScriptCache(links: () => Links, metrics: Metrics, clock: Clock): ScriptCache {
   return new ScriptCache(
     {
       alive: () => links().alive(),
@@ -25,6 +26,7 @@ export function createScriptCache(links: () => Links, metrics: Metrics): ScriptC
       send: (to, message) => links().sendApplicationMessage(to, encodeScriptMessage(message)),
     },
     metrics.scripts,
+    clock,
   );
 }
 

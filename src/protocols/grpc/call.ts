@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { unzipSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
+import type { Clock } from '../../base/clock.ts';
 import { ENVOY_NO_RETRY } from '../../service/api/decision.ts';
 import type { NodeService } from '../../service/api/service.ts';
 import type { Client } from '../../service/auth/access.ts';
@@ -43,23 +44,25 @@ export class GrpcCall {
   waitedMs = 0;
   /** The memory that is charged to its connection. */
   bytes = 0;
-  /** On the `performance.now()` clock. */
+  readonly #clock: Clock;
+  /** By `Clock.monotonic`. */
   readonly #deadline: number;
   #body = EMPTY;
   #length = 0;
 
-  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders) {
+  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, clock: Clock) {
     this.stream = stream;
     this.headers = headers;
+    this.#clock = clock;
     const [, count, unit] = TIMEOUT.exec(String(headers['grpc-timeout'])) ?? [];
     this.#deadline = unit
-      ? performance.now() + Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS]
+      ? clock.monotonic() + Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS]
       : Infinity;
   }
 
   /** How much longer its client waits. Infinity without a valid `grpc-timeout`. */
   get remainingMs(): number {
-    return this.#deadline - performance.now();
+    return this.#deadline - this.#clock.monotonic();
   }
 
   /** Whether its client has stopped waiting. In a backlog, the deadline tells that long before the cancellation is read. */

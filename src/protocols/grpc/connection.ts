@@ -2,6 +2,7 @@
 import type { ServerHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
+import type { Clock } from '../../base/clock.ts';
 import { LINGER_MS, REQUEST_TIMEOUT_MS, SEND_TIMEOUT_MS } from '../../base/limits.ts';
 import type { ConnectionLimits } from '../../base/overload/connection-limits.ts';
 import type { Consumer, MemoryBudget } from '../../base/overload/memory-budget.ts';
@@ -22,6 +23,7 @@ const GRPC_AGE_JITTER = 0.1;
 const GRPC_DRAIN_MS = 2_000;
 
 export interface GrpcConnectionOptions {
+  readonly clock: Clock;
   readonly clients: ConnectionLimits;
   readonly memory: MemoryBudget;
   /** Its unit is one connection's share of a turn. */
@@ -70,7 +72,9 @@ export class GrpcConnection implements Consumer {
     this.#slice = new TimeSlice(options.scheduler, () => this.#resume());
     options.memory.add(this);
     socket.once('close', () => options.memory.delete(this));
-    this.#session.on('stream', (stream, headers, _, raw) => this.#open(new GrpcCall(stream, headers), raw));
+    this.#session.on('stream', (stream, headers, _, raw) =>
+      this.#open(new GrpcCall(stream, headers, options.clock), raw),
+    );
   }
 
   /**

@@ -129,9 +129,9 @@ function healthChecker({ service }: Api): MethodHandler<{ service: string }> {
 /** Canceling a call frees its stream but can't stop its writes, so a call counts as in flight until they end. */
 function rateLimiter(options: MethodOptions): MethodHandler<RateLimitRequest> {
   const { service, metrics, inFlightLimit = MEMORY.grpcBytes * GRPC_IN_FLIGHT_SHARE } = options;
-  const { gate = new Gate(options.service.clock), onShed, onError } = options;
+  const { gate = new Gate(service.clock), onShed, onError } = options;
   const logs = gatewayLogs(options.log, service.clock);
-  const onUnmatched = unmatchedReporter(metrics.policies, options.log);
+  const onUnmatched = unmatchedReporter(metrics.policies, options.log, service.clock);
   const pool = new Pool('bytes in flight', sharesOf(inFlightLimit));
   return (request, done, call, length) => {
     const client = call.client as Client;

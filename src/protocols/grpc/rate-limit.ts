@@ -1,6 +1,7 @@
 /** Envoy's rate limit service (docs/connect/envoy.md). Each descriptor becomes one addition or one read, and those that are billed go last. */
 import { hash } from 'node:crypto';
 import { status } from '@grpc/grpc-js';
+import type { Clock } from '../../base/clock.ts';
 import { MAX_ALL_OR_NOTHING, MAX_DESCRIPTORS_PER_CALL } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { quote } from '../../base/observe/quote.ts';
@@ -241,8 +242,8 @@ const UNMATCHED_ADVICE =
  * Counts unmatched descriptors, and logs the rule that they lack. The rule has no values, because end users choose those, and
  * one may be a secret. The metric has no labels, because a caller can make up any number of domains and keys.
  */
-export function unmatchedReporter(metrics: PolicyMetrics, log: Log): OnUnmatched {
-  const throttledLog = throttled(log, { by: ['name', 'prefix'], maxKinds: MAX_LOGGED_UNMATCHED });
+export function unmatchedReporter(metrics: PolicyMetrics, log: Log, clock: Clock): OnUnmatched {
+  const throttledLog = throttled(log, { by: ['name', 'prefix'], maxKinds: MAX_LOGGED_UNMATCHED, clock });
   return ({ domain, entries }) => {
     metrics.unmatchedDescriptors += 1;
     const keys = entries.map(({ key }) => namePart(key));

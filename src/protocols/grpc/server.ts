@@ -2,7 +2,7 @@
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
-import { SYSTEM_CLOCK } from '../../base/clock.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
 import { MemoryBudget } from '../../base/overload/memory-budget.ts';
 import { Scheduler } from '../../base/overload/scheduler.ts';
 import { MEMORY } from '../../base/runtime/memory.ts';
@@ -35,22 +35,27 @@ export class GrpcServer {
   readonly #dispatcher: Dispatcher;
   readonly #authenticator: Authenticator;
   readonly #memory: MemoryBudget;
-  readonly #scheduler = new Scheduler({ perConnection: 1, perTurn: GRPC_SHARES_PER_TURN }, SYSTEM_CLOCK);
+  readonly #clock: Clock;
+  readonly #scheduler: Scheduler;
   readonly #listener: Listener;
   readonly #server = createServer({ noDelay: true }, (accepted) => this.#listener.enter(accepted));
   readonly #connections = new Map<Socket, GrpcConnection>();
   readonly #dismissible = new WeakSet<GrpcConnection>();
-  readonly #timer = setInterval(() => this.waited(TIMEOUT_CHECK_INTERVAL_MS), TIMEOUT_CHECK_INTERVAL_MS);
+  readonly #timer: Timer;
 
   constructor(options: GrpcServerOptions) {
     const { access, clients, security, memoryLimit = MEMORY.grpcBytes } = options;
+    const { clock } = options.service;
     this.#options = options;
+    this.#clock = clock;
+    this.#scheduler = new Scheduler({ perConnection: 1, perTurn: GRPC_SHARES_PER_TURN }, clock);
+    this.#timer = clock.setInterval(() => this.waited(TIMEOUT_CHECK_INTERVAL_MS), TIMEOUT_CHECK_INTERVAL_MS);
     this.#methods = new Map(createMethods(options).map((method) => [method.path, method]));
     this.#dispatcher = new Dispatcher(this.#methods);
     this.#authenticator = new Authenticator(access, 'grpc');
     this.#memory = new MemoryBudget(memoryLimit);
     this.#listener = new Listener({
-      clock: SYSTEM_CLOCK,
+      clock,
       security,
       clients,
       protocols: ['h2'],
@@ -61,7 +66,7 @@ export class GrpcServer {
 
   /** With port 0, the operating system picks a port. Rejects if the address can't be bound. */
   async listen(port: number, host?: string): Promise<AddressInfo> {
-    const address = await bind(this.#server, SYSTEM_CLOCK, port, host, 'grpc');
+    const address = await bind(this.#server, this.#clock, port, host, 'grpc');
     this.#server.on('error', this.#options.onError);
     return address;
   }
@@ -86,15 +91,15 @@ export class GrpcServer {
     this.#listener.close();
     for (const connection of this.#connections.values()) connection.drain();
     let aborted = 0;
-    const timer = setTimeout(() => {
+    const timer = this.#clock.setTimeout(() => {
       for (const connection of this.#connections.values()) {
         aborted += connection.calls.size;
         connection.destroy();
       }
     }, timeoutMs);
     await closed;
-    clearTimeout(timer);
-    clearInterval(this.#timer);
+    this.#clock.clear(timer);
+    this.#clock.clear(this.#timer);
     this.#dispatcher.close();
     return aborted;
   }
@@ -114,6 +119,7 @@ export class GrpcServer {
       return;
     }
     const connection = new GrpcConnection(socket, {
+      clock: this.#clock,
       clients,
       memory: this.#memory,
       scheduler: this.#scheduler,

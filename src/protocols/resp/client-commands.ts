@@ -1,7 +1,7 @@
 /** The CLIENT subcommands, which concern only the connection that sends them. */
 import { ownString } from '../../service/api/names.ts';
 import { CommandError, excerpt, SYNTAX } from './arguments.ts';
-import { container, type RespCommand, replying } from './definition.ts';
+import { type CommandContext, container, type RespCommand, replying } from './definition.ts';
 import { bulk, integer, nil, OK, verbatim } from './reply.ts';
 import type { Session } from './session.ts';
 
@@ -22,7 +22,7 @@ export const CLIENT: RespCommand = {
       prepare: replying((_, { name, version }) => (name === '' ? nil(version) : bulk(name))),
     },
     ID: { arity: 2, prepare: replying((_, { id }) => integer(id)) },
-    INFO: { arity: 2, prepare: replying((_, session) => verbatim(describe(session), session.version)) },
+    INFO: { arity: 2, prepare: replying(info) },
     SETINFO: { arity: 4, prepare: replying(setInfo) },
     'NO-EVICT': { arity: 3, prepare: replying(ignoreSwitch) },
     'NO-TOUCH': { arity: 3, prepare: replying(ignoreSwitch) },
@@ -30,6 +30,10 @@ export const CLIENT: RespCommand = {
   }),
   isHandshake: ([, word]) => word?.toUpperCase() === 'SETINFO',
 };
+
+function info(_: readonly string[], session: Session, { service }: CommandContext): string {
+  return verbatim(describe(session, service.clock.monotonic()), session.version);
+}
 
 function setName([, , name = '']: readonly string[], session: Session): string {
   session.name = clientName(name);
@@ -62,23 +66,17 @@ const CONSTANT_FIELDS =
   'tot-mem=0 events=r cmd=client|info';
 
 /** https://redis.io/docs/latest/commands/client-list/ */
-function describe({
-  id,
-  socket,
-  name,
-  connectedAt,
-  readsLocally,
-  client,
-  version,
-  library,
-}: Session): string {
+function describe(
+  { id, socket, name, connectedAt, readsLocally, client, version, library }: Session,
+  now: number,
+): string {
   const fields = [
     `id=${id}`,
     `addr=${endpoint(socket.remoteAddress, socket.remotePort)}`,
     `laddr=${endpoint(socket.localAddress, socket.localPort)}`,
     'fd=-1',
     `name=${name}`,
-    `age=${Math.floor((performance.now() - connectedAt) / 1_000)}`,
+    `age=${Math.floor((now - connectedAt) / 1_000)}`,
     'idle=0',
     `flags=${readsLocally ? 'r' : 'N'}`,
     CONSTANT_FIELDS,

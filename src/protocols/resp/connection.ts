@@ -67,10 +67,7 @@ export class RespConnection implements Consumer {
   readonly #executor: CommandExecutor;
   /** A command that starts once all earlier ones have finished. */
   #blocked: readonly string[] | null = null;
-  readonly #replies = new ReplyQueue<WaitingCommand>({
-    inspect: (waiting, reply) => this.#options.errors.inspect(this.#session, waiting, reply),
-    write: (replies) => this.#write(replies),
-  });
+  readonly #replies: ReplyQueue<WaitingCommand>;
   /** The token of the commands in flight. */
   #client: Client | null = null;
   /** The parser's position after the last command that was accepted. */
@@ -83,11 +80,17 @@ export class RespConnection implements Consumer {
   constructor(socket: Socket, options: RespConnectionOptions) {
     this.#socket = socket;
     this.#options = options;
-    this.#session = createSession(options.access.anonymous, socket);
+    const { clock } = options.service;
+    this.#session = createSession(options.access.anonymous, socket, clock.monotonic());
+    this.#replies = new ReplyQueue({
+      clock,
+      inspect: (waiting, reply) => options.errors.inspect(this.#session, waiting, reply),
+      write: (replies) => this.#write(replies),
+    });
     const [serve, checkMemory] = [() => this.#serve(), () => this.#checkMemory()];
     this.#caller = new ScriptCaller(this.#session.id, checkMemory);
     this.#scriptUsage = new ScriptUsage(options.memory);
-    this.#output = new Output(socket, serve);
+    this.#output = new Output(socket, clock, serve);
     this.#timeSlice = new TimeSlice(options.scheduler, serve);
     this.#executor = new CommandExecutor(options, {
       socket,

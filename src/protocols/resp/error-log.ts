@@ -2,6 +2,8 @@
  * Logs the errors that only a wrong setup of the client causes, such as an unsupported command or another database. Many
  * libraries swallow errors, and a rate limiter that does so limits nothing.
  */
+
+import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { throttled } from '../../base/observe/throttle.ts';
 import { excerpt } from './arguments.ts';
@@ -51,8 +53,8 @@ type Sender = Pick<Session, 'socket' | 'client'>;
 export class ErrorLog {
   readonly #log: Log;
 
-  constructor(log: Log) {
-    this.#log = throttled(log, { by: ['command', 'error', 'token'], maxKinds: MAX_KINDS });
+  constructor(log: Log, clock: Clock) {
+    this.#log = throttled(log, { by: ['command', 'error', 'token'], maxKinds: MAX_KINDS, clock });
   }
 
   /** `reply` can be any reply, or part of one. */

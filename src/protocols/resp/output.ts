@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import type { Clock, Timer } from '../../base/clock.ts';
 import { LINGER_MS, SEND_TIMEOUT_MS } from '../../base/limits.ts';
 import { ByteQueue } from './byte-queue.ts';
 import { error } from './reply.ts';
@@ -13,17 +14,19 @@ const STALL_MS = 1_000;
 /** A connection's output buffer. Replies go straight to the socket unless the client has fallen behind. */
 export class Output {
   readonly #socket: Socket;
+  readonly #clock: Clock;
   readonly #onProgress: () => void;
   readonly #backlog = new ByteQueue();
   /** How many TOO_MANY_UNREAD follow the backlog. A count takes no memory, however long the pipeline is. */
   #rejections = 0;
-  #stallTimer: NodeJS.Timeout | null = null;
+  #stallTimer: Timer | null = null;
   #hasStalled = false;
   #isEnding = false;
 
   /** `onProgress` is called when the backlog has shrunk, or the client has stalled. */
-  constructor(socket: Socket, onProgress: () => void) {
+  constructor(socket: Socket, clock: Clock, onProgress: () => void) {
     this.#socket = socket;
+    this.#clock = clock;
     this.#onProgress = onProgress;
   }
 
@@ -39,10 +42,12 @@ export class Output {
 
   /** Whether the client has read nothing for STALL_MS since this was first asked. */
   hasStalled(): boolean {
-    this.#stallTimer ??= setTimeout(() => {
-      this.#hasStalled = true;
-      this.#onProgress();
-    }, STALL_MS).unref();
+    this.#stallTimer ??= this.#clock
+      .setTimeout(() => {
+        this.#hasStalled = true;
+        this.#onProgress();
+      }, STALL_MS)
+      .unref();
     return this.#hasStalled;
   }
 
@@ -80,11 +85,13 @@ export class Output {
     this.#socket.resume();
     if (this.#isFlushed) this.#close();
     let unsent = this.bytes + this.#rejections;
-    const timer = setInterval(() => {
-      if (this.bytes + this.#rejections === unsent) this.#socket.destroy();
-      unsent = this.bytes + this.#rejections;
-    }, SEND_TIMEOUT_MS).unref();
-    this.#socket.once('close', () => clearInterval(timer));
+    const timer = this.#clock
+      .setInterval(() => {
+        if (this.bytes + this.#rejections === unsent) this.#socket.destroy();
+        unsent = this.bytes + this.#rejections;
+      }, SEND_TIMEOUT_MS)
+      .unref();
+    this.#socket.once('close', () => this.#clock.clear(timer));
   }
 
   discard(): void {
@@ -100,7 +107,7 @@ export class Output {
   }
 
   readonly #flush = (): void => {
-    if (this.#stallTimer !== null) clearTimeout(this.#stallTimer);
+    this.#clock.clear(this.#stallTimer);
     [this.#stallTimer, this.#hasStalled] = [null, false];
     const chunk = this.#socket.destroyed ? null : this.#nextChunk();
     if (chunk === null) return;
@@ -114,6 +121,6 @@ export class Output {
 
   #close(): void {
     const socket = this.#socket;
-    socket.end(() => setTimeout(() => socket.destroy(), LINGER_MS).unref());
+    socket.end(() => this.#clock.setTimeout(() => socket.destroy(), LINGER_MS).unref());
   }
 }

@@ -1,3 +1,5 @@
+import type { Clock, Timer } from '../../base/clock.ts';
+
 /** How long the replies to a batch wait for its last one. A write costs about as much as an increment. */
 const MAX_BATCH_DELAY_MS = 10;
 
@@ -12,6 +14,7 @@ export interface Unanswered {
 }
 
 interface ReplyQueueOptions<C> {
+  readonly clock: Clock;
   /** Sees each reply, or part of one, in order. */
   readonly inspect: (command: C, reply: string) => void;
   /** Called with the replies that are due, after their commands have left the queue. */
@@ -35,7 +38,7 @@ export class ReplyQueue<C extends Unanswered> {
   #collected = 0;
   /** False while `#replies` only acknowledges queued commands, which no client needs before the reply to its EXEC. */
   #isDue = false;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: Timer | null = null;
   #isWriteScheduled = false;
 
   constructor(options: ReplyQueueOptions<C>) {
@@ -81,12 +84,12 @@ export class ReplyQueue<C extends Unanswered> {
 
   readonly #writeOrWait = (): void => {
     this.#isWriteScheduled = false;
-    if (this.#isMidBatch()) this.#timer ??= setTimeout(this.#write, MAX_BATCH_DELAY_MS);
+    if (this.#isMidBatch()) this.#timer ??= this.#options.clock.setTimeout(this.#write, MAX_BATCH_DELAY_MS);
     else this.#write();
   };
 
   readonly #write = (): void => {
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    if (this.#timer !== null) this.#options.clock.clear(this.#timer);
     this.#timer = null;
     this.#isDue = false;
     const replies = this.#replies;

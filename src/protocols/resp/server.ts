@@ -1,7 +1,7 @@
 /** The Redis protocol server (https://redis.io/docs/latest/develop/reference/protocol-spec/). */
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { SYSTEM_CLOCK } from '../../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import { endWith } from '../../base/net/sockets.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { throttled } from '../../base/observe/throttle.ts';
@@ -23,7 +23,7 @@ import { Cursors } from './keyspace.ts';
 import { error } from './reply.ts';
 import type { ScriptCache } from './scripts/cache.ts';
 import { ScriptRunner } from './scripts/runner.ts';
-import { createInterpreter } from './scripts/threads.ts';
+import { createInterpreter, type StartWorker } from './scripts/threads.ts';
 
 /** Units of work (about one operation each) before yielding: for one Redis connection, and for all combined. */
 export const WORK_PER_CONNECTION = 512;
@@ -68,6 +68,8 @@ export interface RespServerOptions extends Api {
   readonly luaBytes?: number | undefined;
   /** Bytes that the node can still take. Defaults to a measurement. */
   readonly freeBytes?: (() => number) | undefined;
+  /** Defaults to starting a thread. */
+  readonly startWorker?: StartWorker;
   readonly log: Log;
   readonly onError: (error: unknown) => void;
 }
@@ -90,24 +92,25 @@ function budgetOf(options: RespServerOptions, usedByLua: () => number): MemoryBu
 
 export function createRespServer(options: RespServerOptions): RespServer {
   const { service, clients, security, scripts, onError } = options;
+  const { clock } = service;
   const connections = new Map<Socket, RespConnection>();
   const dismissible = new WeakSet<RespConnection>();
   let port = 0;
   let isHeld = options.waitsForMajority === true;
-  const interpreter = createInterpreter(onError);
+  const interpreter = createInterpreter(clock, onError, options.startWorker);
   const runner = new ScriptRunner({ ...options, interpreter, metrics: scripts.metrics });
-  const errors = new ErrorLog(options.log);
+  const errors = new ErrorLog(options.log, clock);
   const shared = {
-    gate: new Gate(options.service.clock),
+    gate: new Gate(clock),
     onShed: () => {},
     ...options,
     interpreter,
     runner,
     errors,
-    log: throttled(options.log, { by: ['token'] }),
+    log: throttled(options.log, { by: ['token'], clock }),
     cursors: new Cursors(),
     increments: new Increments(options, onError),
-    scheduler: new Scheduler({ perConnection: WORK_PER_CONNECTION, perTurn: WORK_PER_TURN }, SYSTEM_CLOCK),
+    scheduler: new Scheduler({ perConnection: WORK_PER_CONNECTION, perTurn: WORK_PER_TURN }, clock),
     memory: budgetOf(options, () => interpreter.bytes + scripts.bytes),
     get port() {
       return port;
@@ -121,19 +124,19 @@ export function createRespServer(options: RespServerOptions): RespServer {
     const isAdmitted = clients.enter(socket);
     if (isAdmitted)
       connections.set(socket, new RespConnection(socket, { ...shared, access: accessOf(socket, options) }));
-    else endWith(socket.on('error', () => {}).resume(), FULL, SYSTEM_CLOCK);
+    else endWith(socket.on('error', () => {}).resume(), FULL, clock);
     if (isAdmitted && isHeld) socket.pause();
     socket.once('close', () => {
       connections.delete(socket);
       clients.leave(socket);
     });
   };
-  const reject = (socket: Socket) => requireTls(socket, errors);
-  const listener = new Listener({ clock: SYSTEM_CLOCK, security, clients, serve, reject });
+  const reject = (socket: Socket) => requireTls(socket, errors, clock);
+  const listener = new Listener({ clock, security, clients, serve, reject });
   const server = createServer({ allowHalfOpen: true }, (accepted) => listener.enter(accepted));
   return {
     async listen(wanted, host) {
-      const address = await bind(server, SYSTEM_CLOCK, wanted, host, 'redis');
+      const address = await bind(server, clock, wanted, host, 'redis');
       server.on('error', onError);
       port = address.port;
       return address;
@@ -156,12 +159,12 @@ export function createRespServer(options: RespServerOptions): RespServer {
       listener.close();
       for (const connection of connections.values()) connection.end();
       let dropped = 0;
-      const timer = setTimeout(() => {
+      const timer = clock.setTimeout(() => {
         dropped = connections.size;
         for (const socket of connections.keys()) socket.destroy();
       }, timeoutMs);
       await closed;
-      clearTimeout(timer);
+      clock.clear(timer);
       runner.close();
       await interpreter.close();
       return dropped;
@@ -169,9 +172,9 @@ export function createRespServer(options: RespServerOptions): RespServer {
   };
 }
 
-function requireTls(socket: Socket, errors: ErrorLog): void {
+function requireTls(socket: Socket, errors: ErrorLog, clock: Clock): void {
   errors.inspect({ socket, client: null }, UNPARSED, NO_TLS);
-  endWith(socket.resume(), NO_TLS, SYSTEM_CLOCK);
+  endWith(socket.resume(), NO_TLS, clock);
 }
 
 /** AUTH fails if the token has reached its connection limit. */

@@ -7,7 +7,7 @@ import type { Version } from './reply.ts';
 export interface Session {
   readonly id: number;
   readonly socket: Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'>;
-  /** By `performance.now()`. */
+  /** By `Clock.monotonic`. */
   readonly connectedAt: number;
   /** Set with CLIENT SETINFO. */
   readonly library: { name: string; version: string };
@@ -49,12 +49,16 @@ export const DEFAULTS = {
 
 let last = 0;
 
-export function createSession(client: Client | null, socket: Session['socket']): Session {
+export function createSession(
+  client: Client | null,
+  socket: Session['socket'],
+  connectedAt: number,
+): Session {
   last += 1;
   return {
     id: last,
     socket,
-    connectedAt: performance.now(),
+    connectedAt,
     library: { name: '', version: '' },
     client,
     ...DEFAULTS,

@@ -22,6 +22,7 @@ import {
 import { ScriptMetrics } from '../../../../src/service/statistics/metrics.ts';
 import { BY_NAME } from '../../../consensus/codec/numbered.ts';
 import { IGNORING } from '../../../consensus/transport/messages.ts';
+import { FakeClock } from '../../../fake-clock.ts';
 
 const CAPACITY = SCRIPT_CACHE_BYTES / SCRIPT_OVERHEAD_BYTES;
 const MINE = scriptOf('return "\0\xff"');
@@ -58,7 +59,7 @@ function cluster(t: ExecutionContext) {
       sent.push({ ...message, to });
       if (!silent.has(to)) throughCodec(message, (decoded) => caches.get(to)?.receive(self, decoded));
     };
-    const cache = new ScriptCache({ alive, send }, new ScriptMetrics());
+    const cache = new ScriptCache({ alive, send }, new ScriptMetrics(), new FakeClock());
     caches.set(self, cache);
     return cache;
   };

@@ -9,8 +9,8 @@ import { Metrics } from '../../../../src/service/statistics/metrics.ts';
 import { TestService } from '../../../app/node/test-service.ts';
 import { connectRaw } from '../../../base/net/raw-client.ts';
 import { TestCluster } from '../../../consensus/engine/test-cluster.ts';
-import { FakeClock } from '../../../fake-clock.ts';
 import { NO_PEERS, recordLog, replies } from '../harness.ts';
+import { FakeWorker } from './fake-worker.ts';
 
 /** Either words that are separated by spaces, or the arguments themselves. */
 export type Command = string | readonly string[];
@@ -50,10 +50,11 @@ async function serveNode(cluster: TestCluster, node: string, access: Access, mem
     execute: service.metered(metrics.redis),
     service,
     access,
-    clients: new ConnectionLimits(UNLIMITED, new FakeClock()),
+    clients: new ConnectionLimits(UNLIMITED, service.clock),
     security: OPEN,
     durability: 'disk',
-    scripts: new ScriptCache(NO_PEERS, metrics.scripts),
+    scripts: new ScriptCache(NO_PEERS, metrics.scripts, service.clock),
+    startWorker: (thread) => new FakeWorker(thread, service.clock),
     memoryLimit,
     log,
     onError: (error) => {

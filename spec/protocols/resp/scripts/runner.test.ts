@@ -32,8 +32,6 @@ const callerNumbered = (id: number) => new ScriptCaller(id, () => {});
 const namesIn = ({ jobs }: ScriptRound) => jobs.map(({ steps }) => (steps[0] as ScriptCall).script.source);
 
 function setUp() {
-  // `total` is the counter's real value, and `known` is what this node believes.
-  const state = { total: 0n, known: 0n, now: 0 };
   const rounds: { round: ScriptRound; thread: ThreadName; done: (outcome: RoundOutcome) => void }[] = [];
   const requests: { operation: IfUnchanged; done: (result: Result) => void }[] = [];
   const [ended, errors]: [string[], unknown[]] = [[], []];
@@ -42,21 +40,23 @@ function setUp() {
     if (request.type !== 'operations' || request.counter === 'broken') throw new Error('a bug');
     requests.push({ operation: request.operations[0] as IfUnchanged, done: respond });
   };
-  const service = new TestService({ intercept, peek: () => ({ value: plain(state.known), time: 0 }) });
-  const runner = new ScriptRunner(
-    {
-      execute: service.metered(protocol),
-      service,
-      interpreter: {
-        run: (round, thread, done) => void rounds.push({ round, thread, done }),
-        compile: async () => null,
-        close: async () => {},
-      },
-      metrics,
-      onError: (error) => errors.push(error),
+  const service: TestService = new TestService({
+    intercept,
+    peek: () => ({ value: plain(state.known), time: 0 }),
+  });
+  // `total` is the counter's real value, and `known` is what this node believes.
+  const state = { total: 0n, known: 0n, clock: service.clock };
+  const runner = new ScriptRunner({
+    execute: service.metered(protocol),
+    service,
+    interpreter: {
+      run: (round, thread, done) => void rounds.push({ round, thread, done }),
+      compile: async () => null,
+      close: async () => {},
     },
-    { now: () => state.now, schedule: setImmediate },
-  );
+    metrics,
+    onError: (error) => errors.push(error),
+  });
   const defaults = { caller: callerNumbered(1), client: tokenNamed('app'), counter: 'k' as string | null };
   const submit = (names: string, options: Partial<typeof defaults> = {}) => {
     for (const source of names.split(' ')) {
@@ -231,7 +231,7 @@ test('a slow script waits for earlier ones of its connection, and takes later on
   commit();
   submit('c');
   t.deepEqual(await running(), ['slow slow b']);
-  state.now += MAX_RESERVING_ROUND_MS + 1;
+  state.clock.advance(MAX_RESERVING_ROUND_MS + 1);
   run();
   t.false(commit().reserves);
   await running();
@@ -248,7 +248,7 @@ test('a short script that follows a slow one does not starve on a busy counter',
   await running();
   run({ slow: SLOW, a: SLOW });
   t.deepEqual(await running(), ['slow slow a']);
-  state.now += MAX_RESERVING_ROUND_MS + 1;
+  state.clock.advance(MAX_RESERVING_ROUND_MS + 1);
   run({ a: POSTPONED });
   t.false(commit().reserves);
   t.deepEqual(await running(), ['slow a']);
@@ -310,7 +310,7 @@ test('a read does not time out along with the scripts that it has joined', async
   const { submit, runner, caller, client, counter, state, rounds, ended } = setUp();
   submit('a');
   runner.submit({ caller, client, counter, steps: [GET], done: () => ended.push('read') });
-  state.now += SCRIPT_QUEUE_TIMEOUT_MS;
+  state.clock.advance(SCRIPT_QUEUE_TIMEOUT_MS);
   await turn();
   t.deepEqual(ended, ['a unavailable']);
   t.deepEqual(rounds[0]?.round.jobs[0]?.steps, [GET]);
@@ -339,7 +339,7 @@ for (const name of ['a', 'get']) {
     submit(name);
     await running();
     run();
-    state.now = SCRIPT_QUEUE_TIMEOUT_MS;
+    state.clock.advance(SCRIPT_QUEUE_TIMEOUT_MS);
     submit('later');
     commit();
     t.deepEqual([ended, await running()], [[`${name} unavailable`], ['fast later']]);

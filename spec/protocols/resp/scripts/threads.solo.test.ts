@@ -1,6 +1,7 @@
 /** The messages between threads, the order in which a thread serves them, and the life of the workers. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import { Worker } from 'node:worker_threads';
 import test from 'ava';
 import { SCRIPT_QUEUE_TIMEOUT_MS } from '../../../../src/base/limits.ts';
 import { MAX_THREAD_SCRIPT_BYTES } from '../../../../src/base/runtime/memory.ts';
@@ -26,6 +27,7 @@ import type {
 } from '../../../../src/protocols/resp/scripts/round.ts';
 import { SCRIPT_SLICE_MS, ScriptScheduler } from '../../../../src/protocols/resp/scripts/scheduler.ts';
 import { createInterpreter } from '../../../../src/protocols/resp/scripts/threads.ts';
+import { FakeClock } from '../../../fake-clock.ts';
 import { ENGINE } from '../../lua/engine.ts';
 import { callOf, jobOf, roundOf } from './rounds.ts';
 
@@ -109,7 +111,7 @@ function run(
 }
 
 test('the fast thread serves scripts while the slow one is busy, and closing ends both', async (t) => {
-  const interpreter = createInterpreter((error) => t.fail(`${error}`));
+  const interpreter = createInterpreter(new FakeClock(), (error) => t.fail(`${error}`));
   const endless = roundOf([jobOf(1, 'while true do end')]);
   t.deepEqual(await run(interpreter, endless), { jobs: [{ type: 'slow' }], writes: [] });
   t.is(await interpreter.compile(scriptOf(`local x ${'x = 1 '.repeat(10_000)}`)), null);
@@ -126,8 +128,9 @@ test('the fast thread serves scripts while the slow one is busy, and closing end
 test('if a thread crashes, its scripts fail and the next script starts a new thread', async (t) => {
   const errors: unknown[] = [];
   const interpreter = createInterpreter(
+    new FakeClock(),
     (error) => errors.push(`${error}`),
-    new URL('data:text/javascript,throw new Error("crash")'),
+    () => new Worker('throw new Error("crash")', { eval: true }),
   );
   const stopped = '-ERR the thread that runs scripts has stopped; nothing was changed\r\n';
   t.deepEqual(await run(interpreter, roundOf([jobOf(1, 'return 1', int64Add(1n))])), {
@@ -160,8 +163,9 @@ test("a thread's failure means that the script didn't run, which fails its trans
 });
 
 test('a thread keeps the process alive only while it has work', async (t) => {
-  const program = `import('${import.meta.resolve('../../../../src/protocols/resp/scripts/threads.ts')}')
-    .then(({ createInterpreter }) => createInterpreter(console.error).compile({ sha: '', source: '' }))
-    .then(console.log)`;
+  const program = `
+    import { SYSTEM_CLOCK } from '${import.meta.resolve('../../../../src/base/clock.ts')}';
+    import { createInterpreter } from '${import.meta.resolve('../../../../src/protocols/resp/scripts/threads.ts')}';
+    console.log(await createInterpreter(SYSTEM_CLOCK, console.error).compile({ sha: '', source: '' }));`;
   t.is((await promisify(execFile)(process.execPath, ['--eval', program])).stdout, 'null\n');
 });

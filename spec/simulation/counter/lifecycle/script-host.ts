@@ -105,9 +105,10 @@ export class ScriptHost {
       const takes = this.#random.next() * (this.#happens('stalls') ? MAX_STALL_MS : MAX_ROUND_MS);
       this.#after(takes, () => done(this.#run(round, thread)));
     };
+    const clock = { monotonic: () => world.agenda.now };
     const options = {
       execute: execute as Execute,
-      service: Object.defineProperty({ peek, policyOf, minTimeout: 0 }, 'now', {
+      service: Object.defineProperty({ peek, policyOf, clock, minTimeout: 0 }, 'now', {
         get: () => host.time,
       }) as NodeService,
       interpreter: { run } as Interpreter,
@@ -116,8 +117,7 @@ export class ScriptHost {
         throw error;
       },
     };
-    const timing = { now: () => world.agenda.now, schedule: (act: () => void) => this.#after(0, act) };
-    this.#runner = new ScriptRunner(options, timing);
+    this.#runner = new ScriptRunner(options, (act) => this.#after(0, act));
   }
 
   /** `done` is never called if the process ends first. */

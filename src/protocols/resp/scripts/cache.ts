@@ -5,6 +5,7 @@
  */
 
 import { hash } from 'node:crypto';
+import type { Clock } from '../../../base/clock.ts';
 import { RETRY_ROUND_TRIPS } from '../../../base/limits.ts';
 import type { NodeId } from '../../../consensus/index.ts';
 import type { ScriptMetrics } from '../../../service/statistics/metrics.ts';
@@ -55,6 +56,7 @@ interface Broadcast {
 export class ScriptCache {
   readonly metrics: ScriptMetrics;
   readonly #peers: ScriptPeers;
+  readonly #clock: Clock;
   readonly #entries = new Map<string, CachedScript>();
   /** As in Redis 7.4, scripts from EVAL have a list of their own, so that generated scripts evict only each other. */
   readonly #evaluated = new FairLru((script) => this.#release(script));
@@ -67,9 +69,10 @@ export class ScriptCache {
   readonly #spent = new Map<string, number>();
   #secondStart = -Infinity;
 
-  constructor(peers: ScriptPeers, metrics: ScriptMetrics) {
+  constructor(peers: ScriptPeers, metrics: ScriptMetrics, clock: Clock) {
     this.#peers = peers;
     this.metrics = metrics;
+    this.#clock = clock;
   }
 
   /** Estimated memory in use. */
@@ -188,7 +191,7 @@ export class ScriptCache {
 
   /** Limits the load that a client can put on all other nodes. Returns whether it may send a message to each. */
   #spend(purpose: 'eval' | 'load' | 'fetch', token: string, script?: Script): boolean {
-    const now = performance.now();
+    const now = this.#clock.monotonic();
     if (now - this.#secondStart >= 1_000) {
       this.#secondStart = now;
       this.#spent.clear();
@@ -208,12 +211,12 @@ export class ScriptCache {
       this.#lastRequest += 1;
       const request = this.#lastRequest;
       const end = (found?: Script) => {
-        clearTimeout(timer);
+        this.#clock.clear(timer);
         this.#broadcasts.delete(request);
         resolve(found);
       };
       const travel = RETRY_ROUND_TRIPS * (this.#peers.farthest?.() ?? 0);
-      const timer = setTimeout(end, SCRIPT_PEER_TIMEOUT_MS + travel);
+      const timer = this.#clock.setTimeout(end, SCRIPT_PEER_TIMEOUT_MS + travel);
       const fast = [...peers].filter((peer) => !this.#peers.isSlow?.(peer));
       this.#broadcasts.set(request, { missing: new Set(fast.length > 0 ? fast : peers), sha, end });
       for (const peer of peers) this.#peers.send(peer, message(request));

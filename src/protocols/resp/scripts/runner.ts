@@ -4,6 +4,7 @@
  * is committed only if the counter still has that value. Otherwise they run again (docs/internals/state-machine.md, "Scripts").
  */
 
+import type { Clock } from '../../../base/clock.ts';
 import { SCRIPT_QUEUE_TIMEOUT_MS } from '../../../base/limits.ts';
 import { MEMORY } from '../../../base/runtime/memory.ts';
 import { NameMap } from '../../../consensus/index.ts';
@@ -63,7 +64,7 @@ export interface Submission {
 }
 
 interface Task extends Submission {
-  /** By `Timing.now`. After that, the task fails instead of running. */
+  /** By `Clock.monotonic`. After that, the task fails instead of running. */
   readonly deadline: number;
   /** Whether it has run out of time on the fast thread. */
   isSlow: boolean;
@@ -96,15 +97,8 @@ interface RunnerOptions extends Api {
   readonly onError: (error: unknown) => void;
 }
 
-/** The simulation replaces the monotonic clock and the event loop. */
-export interface Timing {
-  /** In milliseconds. */
-  now(): number;
-  /** Calls `run` at the end of this turn of the event loop. */
-  schedule(run: () => void): void;
-}
-
-const REAL_TIMING: Timing = { now: () => performance.now(), schedule: (run) => setImmediate(run) };
+/** Calls `run` at the end of this turn of the event loop. The simulation replaces it. */
+type Schedule = (run: () => void) => void;
 
 const TIMED_OUT = unavailable(
   `the script waited over ${SCRIPT_QUEUE_TIMEOUT_MS} ms for other scripts or writes; nothing was changed`,
@@ -116,7 +110,8 @@ export class ScriptRunner {
   /** The steps of the tasks that run on the slow thread, or wait for it. */
   slowSteps = 0;
   readonly #options: RunnerOptions;
-  readonly #timing: Timing;
+  readonly #clock: Clock;
+  readonly #schedule: Schedule;
   /** Scripts without a counter go by the empty name, which no counter has. */
   readonly #lanes = { fast: new NameMap<TaskQueue>(), slow: new NameMap<TaskQueue>() };
   /** The lanes that start at the end of this turn of the event loop, with all the tasks that have arrived by then. */
@@ -124,15 +119,16 @@ export class ScriptRunner {
   #waiting = 0;
   #isClosed = false;
 
-  constructor(options: RunnerOptions, timing = REAL_TIMING) {
+  constructor(options: RunnerOptions, schedule: Schedule = setImmediate) {
     this.#options = options;
-    this.#timing = timing;
+    this.#clock = options.service.clock;
+    this.#schedule = schedule;
   }
 
   submit({ caller, client, counter, steps, done }: Submission): void {
     // The round ahead of it and its own first attempt may both have to travel.
     const timeout = Math.max(SCRIPT_QUEUE_TIMEOUT_MS, 2 * this.#options.service.minTimeout);
-    const deadline = this.#timing.now() + timeout;
+    const deadline = this.#clock.monotonic() + timeout;
     const task = {
       caller,
       client,
@@ -177,7 +173,7 @@ export class ScriptRunner {
   }
 
   #startLater(lane: TaskQueue): void {
-    if (this.#starting.push(lane) === 1) this.#timing.schedule(this.#startLanes);
+    if (this.#starting.push(lane) === 1) this.#schedule(this.#startLanes);
   }
 
   readonly #startLanes = (): void => {
@@ -243,7 +239,7 @@ export class ScriptRunner {
 
   /** Fails the tasks that must not run anymore, and returns the others. */
   #dropExpired(lane: TaskQueue, tasks: readonly Task[]): Task[] {
-    const now = this.#timing.now();
+    const now = this.#clock.monotonic();
     const left: Task[] = [];
     for (const task of tasks) {
       if (this.#isClosed || task.caller.isEvicted) this.#end(lane, task, DROPPED);
@@ -268,10 +264,10 @@ export class ScriptRunner {
       jobs: tasks.map(({ caller, steps }) => ({ caller: caller.id, steps })),
     };
     this.#options.metrics.rounds[thread] += 1;
-    const start = thread === 'slow' ? this.#timing.now() : null;
+    const start = thread === 'slow' ? this.#clock.monotonic() : null;
     this.#options.interpreter.run(round, thread, (outcome) => {
       // Short scripts follow a slow one to its thread. They must not starve there.
-      const mayReserve = start === null || this.#timing.now() - start <= MAX_RESERVING_ROUND_MS;
+      const mayReserve = start === null || this.#clock.monotonic() - start <= MAX_RESERVING_ROUND_MS;
       const finished = this.#sort(lane, tasks, outcome.jobs, basis.time);
       this.#commit(lane, client, finished, basis, outcome, mayReserve);
     });

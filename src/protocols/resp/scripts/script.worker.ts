@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
+import { SYSTEM_CLOCK } from '../../../base/clock.ts';
 import { compileEngine } from '../../lua/machine.ts';
 import { FastBudget, SlowBudget } from './budget.ts';
 import { Executor } from './executor.ts';
@@ -11,7 +12,7 @@ import { ScriptScheduler } from './scheduler.ts';
 
 const thread = workerData as ThreadName;
 const port = parentPort as MessagePort;
-const now = () => performance.now();
+const now = SYSTEM_CLOCK.monotonic;
 
 function cpuTime(): number {
   const { user, system } = process.threadCpuUsage();

@@ -1,5 +1,7 @@
 /** The main thread's side of the threads that run Lua. It loads no Lua code itself. */
+import type { EventEmitter } from 'node:events';
 import { Worker } from 'node:worker_threads';
+import type { Clock, Timer } from '../../../base/clock.ts';
 import { freeAddressSpace } from '../../../base/runtime/ulimit.ts';
 import {
   MessageReader,
@@ -20,40 +22,48 @@ const SCRIPT_THREAD_ADDRESS_BYTES = 805_306_368;
 
 const WORKER = new URL('./script.worker.ts', import.meta.url);
 
+/** The part of a `Worker` that we use. */
+export type ScriptWorker = EventEmitter & Pick<Worker, 'postMessage' | 'ref' | 'unref' | 'terminate'>;
+export type StartWorker = (thread: ThreadName) => ScriptWorker;
+
+function startThread(thread: ThreadName): ScriptWorker {
+  // By default, V8 reserves hundreds of megabytes for code, which count toward `ulimit -v`.
+  const resourceLimits = { codeRangeSizeMb: 16 };
+  // An embedding application's Node.js flags, such as --input-type or --import, could break the worker.
+  return new Worker(WORKER, { workerData: thread, name: `${thread} scripts`, execArgv: [], resourceLimits });
+}
+
 /** Receives the outcome of a request, which it must read, or the error reply if there is none. */
 type Callback = (outcome: MessageReader | string) => void;
 
 /** One worker, from its start until it stops. Scripts have no side effects, so it can be terminated at any time. */
 class ScriptThread {
   isStopped = false;
-  readonly #worker: Worker;
+  readonly #worker: ScriptWorker;
+  readonly #clock: Clock;
   readonly #onError: (error: unknown) => void;
   readonly #writer = new RequestWriter();
   readonly #callbacks = new Map<number, Callback>();
   /** The limits are enforced inside the thread. This guards against a bug in them. */
-  readonly #watchdog: NodeJS.Timeout;
+  readonly #watchdog: Timer;
   #outbox: ThreadMessage = [];
   #nextId = 0;
 
-  constructor(file: URL, thread: ThreadName, onError: (error: unknown) => void) {
+  constructor(worker: ScriptWorker, thread: ThreadName, clock: Clock, onError: (error: unknown) => void) {
     this.#onError = onError;
-    // By default, V8 reserves hundreds of megabytes for code, which count toward `ulimit -v`.
-    const resourceLimits = { codeRangeSizeMb: 16 };
-    // An embedding application's Node.js flags, such as --input-type or --import, could break the worker.
-    this.#worker = new Worker(file, {
-      workerData: thread,
-      name: `${thread} scripts`,
-      execArgv: [],
-      resourceLimits,
-    })
+    this.#clock = clock;
+    this.#worker = worker;
+    worker
       .on('message', (message) => this.#receive(message))
       .on('error', (cause) => this.#fail(cause))
       .on('exit', (code) => this.#fail(new Error(`the ${thread} script thread exited with code ${code}`)));
-    this.#watchdog = setTimeout(() => {
-      if (this.#callbacks.size > 0) this.#fail(new Error(`the ${thread} script thread is not responding`));
-      // WebAssembly memory never shrinks, so only this gives back what a memory-hungry script took.
-      else if (thread === 'slow') void this.stop();
-    }, SCRIPT_THREAD_TIMEOUT_MS).unref();
+    this.#watchdog = clock
+      .setTimeout(() => {
+        if (this.#callbacks.size > 0) this.#fail(new Error(`the ${thread} script thread is not responding`));
+        // WebAssembly memory never shrinks, so only this gives back what a memory-hungry script took.
+        else if (thread === 'slow') void this.stop();
+      }, SCRIPT_THREAD_TIMEOUT_MS)
+      .unref();
   }
 
   send(request: ThreadRequest, callback: Callback): void {
@@ -93,7 +103,7 @@ class ScriptThread {
 
   async stop(): Promise<void> {
     this.isStopped = true;
-    clearTimeout(this.#watchdog);
+    this.#clock.clear(this.#watchdog);
     const callbacks = [...this.#callbacks.values()];
     this.#callbacks.clear();
     for (const callback of callbacks) callback(STOPPED);
@@ -106,8 +116,12 @@ interface ThreadedInterpreter extends Interpreter {
   readonly bytes: number;
 }
 
-/** `onError` is called when a thread fails. The next script starts a new one. Only tests pass another `worker`. */
-export function createInterpreter(onError: (error: unknown) => void, worker = WORKER): ThreadedInterpreter {
+/** `onError` is called when a thread fails. The next script starts a new one. */
+export function createInterpreter(
+  clock: Clock,
+  onError: (error: unknown) => void,
+  start: StartWorker = startThread,
+): ThreadedInterpreter {
   const threads = new Map<ThreadName, ScriptThread>();
   let isClosed = false;
 
@@ -120,7 +134,7 @@ export function createInterpreter(onError: (error: unknown) => void, worker = WO
           setImmediate(callback, NO_ADDRESS_SPACE);
           return;
         }
-        thread = new ScriptThread(worker, name, onError);
+        thread = new ScriptThread(start(name), name, clock, onError);
         threads.set(name, thread);
       }
     } catch (cause) {
