@@ -36,7 +36,7 @@ function withMockTimers(run: (tick: (milliseconds: number) => void) => void): vo
 }
 
 const REJECTIONS: Record<string, (socket: Socket) => void> = {
-  'HTTP request': (socket) => rejectConnection(socket, problem('not-implemented', 'no')),
+  'HTTP request': (socket) => rejectConnection(socket, problem('not-implemented', 'no'), SYSTEM_CLOCK),
   link(socket) {
     const security = { rejectionReason: () => 'no certificate' } as unknown as Security;
     const acceptor = new LinkAcceptor(() => null, {} as PeerRegistry, security);

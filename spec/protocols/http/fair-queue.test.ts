@@ -7,6 +7,7 @@ import {
   HTTP_TURN_MS,
   HttpConnections,
 } from '../../../src/protocols/http/wire/fast-path.ts';
+import { FakeClock } from '../../fake-clock.ts';
 
 const REQUEST_BYTES = 1_024;
 const PER_TURN = ALL_HTTP_BYTES_PER_TURN / REQUEST_BYTES;
@@ -16,20 +17,18 @@ const REQUEST = Buffer.from(`${HEAD.padEnd(REQUEST_BYTES - 4, 'x')}\r\n\r\n`);
 
 /** A node so slow that each request takes longer than the queue's time limit. */
 function slowNode(t: ExecutionContext) {
-  let now = performance.now();
-  performance.now = () => now;
-  t.teardown(() => void Reflect.deleteProperty(performance, 'now'));
+  const clock = new FakeClock();
   const [served, light] = [new Set<Socket>(), new Set<Socket>()];
   const connections = new HttpConnections({
     serveFast(_request, _done, socket) {
-      now += 2 * HTTP_TURN_MS;
+      clock.advance(2 * HTTP_TURN_MS);
       served.add(socket);
     },
     tokenOf: (socket) => (light.has(socket) ? LIGHT : BUSY),
     connectHttp: () => t.fail(),
     busy: () => {},
     idle: () => {},
-    requestTimeoutMs: 60_000,
+    clock,
   });
   t.teardown(() => connections.close());
   const send = (count: number, isLight = false) =>

@@ -10,6 +10,7 @@ import { createHandler } from '../../../src/protocols/http/app.ts';
 import { HttpConnections, type HttpConnectionsOptions } from '../../../src/protocols/http/wire/fast-path.ts';
 import { delayedWrites, TestService } from '../../app/node/test-service.ts';
 import { runs } from '../../extent.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ask, connectRaw, get, post, type RawClient, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
 
 const OPTIONS: HttpConnectionsOptions = {
@@ -17,7 +18,7 @@ const OPTIONS: HttpConnectionsOptions = {
   connectHttp: (socket) => ({ parse: () => socket.destroy(), end: () => {} }),
   busy: () => {},
   idle: () => {},
-  requestTimeoutMs: 60_000,
+  clock: new FakeClock(),
 };
 
 /** Whether the response includes its entire body. */

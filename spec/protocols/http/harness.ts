@@ -1,7 +1,11 @@
 /** Test helpers: a server on a free loopback port, a `TestService` behind it, and raw clients. */
 import { once } from 'node:events';
 import { request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
 import type { ExecutionContext } from 'ava';
+import { MIN_IDLE_MS, TICK_MS } from '../../../src/base/limits.ts';
+import { ConnectionLimits, UNLIMITED } from '../../../src/base/overload/connection-limits.ts';
+import { nextTurn } from '../../../src/base/overload/turns.ts';
 import type { KeyError } from '../../../src/counter/entries/keys.ts';
 import type { AppOptions } from '../../../src/protocols/http/app.ts';
 import { createHandler } from '../../../src/protocols/http/app.ts';
@@ -9,8 +13,13 @@ import { HttpServer, type HttpServerOptions, type Upgrades } from '../../../src/
 import type { Export, Result } from '../../../src/service/api/execute.ts';
 import type { BackupRecord } from '../../../src/service/backup/records.ts';
 import { apiOf, TestService, type TestServiceOptions } from '../../app/node/test-service.ts';
+import { connectRaw, type RawClient } from '../../base/net/raw-client.ts';
+import { type FakeClock, START_TIME } from '../../fake-clock.ts';
+import { until } from '../../until.ts';
 
 export { connectRaw, type RawClient, rawClient } from '../../base/net/raw-client.ts';
+
+const DRAIN_MS = 50 * TICK_MS;
 
 /** The result of an operation that its idempotency key has stopped. */
 export function keyError(error: KeyError): Result {
@@ -28,7 +37,7 @@ export function exported(records: Iterable<BackupRecord | null>, more: Partial<E
   }
   return {
     type: 'export',
-    taken: { from: Date.now(), to: Date.now() },
+    taken: { from: START_TIME, to: START_TIME },
     cluster: [],
     position: null,
     horizon: 0,
@@ -45,6 +54,13 @@ export interface Served {
   readonly service: TestService;
   /** The errors passed to `onError`. */
   readonly errors: unknown[];
+  /** The server's side of each connection so far. */
+  readonly sockets: readonly Socket[];
+  /** Opens a connection, and resolves once the server has read `bytes` from it. Timeouts only start then. */
+  send(bytes: string): Promise<{ readonly client: RawClient; readonly socket: Socket }>;
+  /** Stops the server, and lets time pass for it, but too little for any other timeout to help. */
+  drain(): Promise<{ readonly cut: number }>;
+  /** Unless `boundMs` is 0, this waits until the test advances the service's clock. */
   stop(boundMs: number): Promise<{ readonly cut: number }>;
 }
 
@@ -56,12 +72,12 @@ type ServeOptions = TestServiceOptions &
     | 'origins'
     | 'hosts'
     | 'peerRoutes'
-    | 'bodyTimeoutMs'
+    | 'peerTimeoutMs'
     | 'metrics'
     | 'log'
     | 'gate'
   > &
-  Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'>;
+  Pick<HttpServerOptions, 'upgrades' | 'clients' | 'security'>;
 
 export async function serve(t: ExecutionContext, options: ServeOptions = {}): Promise<Served> {
   const {
@@ -70,14 +86,13 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     hosts,
     certificateExpiry = () => null,
     peerRoutes,
-    bodyTimeoutMs,
+    peerTimeoutMs,
     metrics,
     log = () => {},
-    headTimeoutMs,
     upgrades,
-    clients,
     security,
     gate,
+    clients,
     ...serviceOptions
   } = options;
   const service = new TestService({ ...(metrics && { policyMetrics: metrics.policies }), ...serviceOptions });
@@ -88,24 +103,58 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     origins,
     hosts,
     certificateExpiry,
+    peerTimeoutMs,
     log,
     onError,
     ...(authenticator === undefined ? {} : { authenticator }),
     ...(metrics === undefined ? {} : { metrics, execute: service.metered(metrics.http) }),
     ...(gate === undefined ? {} : { gate }),
     ...(peerRoutes === undefined ? {} : { peerRoutes }),
-    ...(bodyTimeoutMs === undefined ? {} : { bodyTimeoutMs }),
   });
+  const limits = clients ?? new ConnectionLimits(UNLIMITED, service.clock);
+  const sockets = socketsOf(limits);
   const server = new HttpServer(handler, {
     onError,
-    ...(headTimeoutMs === undefined ? {} : { headTimeoutMs }),
     ...(upgrades === undefined ? {} : { upgrades }),
-    ...(clients === undefined ? {} : { clients }),
+    clients: limits,
     ...(security === undefined ? {} : { security }),
   });
   const { port } = await server.listen(0, '127.0.0.1');
   t.teardown(() => server.stop(0));
-  return { port, service, errors, stop: (boundMs: number) => server.stop(boundMs) };
+  return {
+    port,
+    service,
+    errors,
+    sockets,
+    async send(bytes) {
+      const known = sockets.length;
+      const client = await connectRaw(t, port);
+      client.write(bytes);
+      const socket = await until(() => sockets.slice(known).find((one) => one.bytesRead >= bytes.length));
+      return { client, socket };
+    },
+    drain: () => drain(server, service.clock),
+    stop: (boundMs) => server.stop(boundMs),
+  };
+}
+
+function socketsOf(limits: ConnectionLimits): Socket[] {
+  const sockets: Socket[] = [];
+  const enter = limits.enter.bind(limits);
+  limits.enter = (socket) => {
+    sockets.push(socket as Socket);
+    return enter(socket);
+  };
+  return sockets;
+}
+
+async function drain(server: HttpServer, clock: FakeClock): Promise<{ readonly cut: number }> {
+  const stopped = server.stop(DRAIN_MS);
+  await clock.elapse(MIN_IDLE_MS);
+  // The server waits for a turn of the event loop before it starts to poll.
+  await new Promise<void>(nextTurn);
+  await clock.elapse(DRAIN_MS);
+  return stopped;
 }
 
 /** The protocol that `/echo` is upgraded to. */

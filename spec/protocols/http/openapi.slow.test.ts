@@ -3,7 +3,12 @@
 import { registerSchema, validate } from '@hyperjump/json-schema/openapi-3-1';
 import test, { type ExecutionContext } from 'ava';
 import { ERRORS } from '../../../src/base/error-codes.ts';
-import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../../src/base/limits.ts';
+import {
+  MAX_HEADER_BYTES,
+  MAX_IMPORT_BODY,
+  MAX_URL_BYTES,
+  REQUEST_TIMEOUT_MS,
+} from '../../../src/base/limits.ts';
 import { FIRST_CURSOR } from '../../../src/consensus/sync/changes.ts';
 import type { KeyError } from '../../../src/counter/entries/keys.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
@@ -18,7 +23,7 @@ import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { RESPONSE } from '../../app/cli/backups.ts';
 import { plain, responding, type TestServiceOptions } from '../../app/node/test-service.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
-import { type Ask, ask, connectRaw, exported, keyError, type Reply, serve } from './harness.ts';
+import { type Ask, ask, exported, keyError, type Reply, serve } from './harness.ts';
 
 type Json = ReturnType<typeof JSON.parse>;
 
@@ -576,9 +581,9 @@ for (const operation of operations) {
     const damaged = json.requestBody === undefined ? DAMAGED : [...DAMAGED, ...DAMAGED_BODY];
     for (const sent of [...damaged, ...(REQUESTS[title] ?? [])]) await send(sent);
 
-    const { port } = await serve(t, { headTimeoutMs: 20 });
-    const late = await connectRaw(t, port);
-    late.write(`${method} ${example.path} HTTP/1.1\r\n`);
+    const impatient = await serve(t);
+    const { client: late } = await impatient.send(`${method} ${example.path} HTTP/1.1\r\n`);
+    impatient.service.clock.advance(2 * REQUEST_TIMEOUT_MS);
     const [, status = ''] = /^HTTP\/1.1 (\d+)/.exec(await late.closed()) ?? [];
     seen.add(status);
     t.deepEqual([...seen].sort(), Object.keys(json.responses).sort());

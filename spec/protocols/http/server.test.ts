@@ -1,6 +1,8 @@
 import test from 'ava';
+import { REQUEST_TIMEOUT_MS } from '../../../src/base/limits.ts';
 import { createHandler } from '../../../src/protocols/http/app.ts';
 import { HttpServer } from '../../../src/protocols/http/server.ts';
+import { TIMEOUT_CHECK_INTERVAL_MS } from '../../../src/protocols/http/wire/fast-path.ts';
 import { apiOf, delayedWrites, TestService } from '../../app/node/test-service.ts';
 import { ask, connectRaw, head, post, serve, TO_NODE_HTTP } from './harness.ts';
 
@@ -88,10 +90,12 @@ for (const [what, bytes, status, says] of [
 }
 
 test('an incomplete request times out with 408', async (t) => {
-  const { port, service } = await serve(t, { headTimeoutMs: 20 });
+  const { send, service } = await serve(t);
   for (const bytes of ['POST /counter/c HTTP/1.1\r\nHost: quo', head(2), `${head(2)}1`, 'GET /livez HT']) {
-    const client = await connectRaw(t, port);
-    client.write(bytes);
+    const { client, socket } = await send(bytes);
+    service.clock.advance(REQUEST_TIMEOUT_MS + TIMEOUT_CHECK_INTERVAL_MS - 1);
+    t.is(socket.bytesWritten, 0);
+    service.clock.advance(1);
     t.regex(
       await client.closed(),
       /^HTTP\/1\.1 408 Request Timeout\r\n.*\r\n\r\nthe request did not arrive in time\n$/s,
@@ -101,18 +105,20 @@ test('an incomplete request times out with 408', async (t) => {
 });
 
 test('an incomplete body on the node:http path times out with 408, chunked or not', async (t) => {
-  const { port, service, errors } = await serve(t, { bodyTimeoutMs: 20 });
+  const { send, service, errors } = await serve(t);
   const chunked = head(0).replace('Content-Length: 0', 'Transfer-Encoding: chunked');
   const whole = head(2, TO_NODE_HTTP);
   for (const bytes of [whole, `${whole}1`, chunked, `${chunked}1\r\n7\r\n`]) {
-    const client = await connectRaw(t, port);
-    client.write(bytes);
+    const { client, socket } = await send(bytes);
+    await service.clock.elapse(REQUEST_TIMEOUT_MS - 1);
+    t.is(socket.bytesWritten, 0);
+    await service.clock.elapse(1);
     const text = await client.received(/seconds\n$/);
     client.endWriting();
     t.is(await client.closed(), text);
     t.regex(
       text,
-      /^HTTP\/1\.1 408 .*\r\nConnection: close\r\n.*the body did not arrive within 0\.02 seconds\n$/s,
+      /^HTTP\/1\.1 408 .*\r\nConnection: close\r\n.*the body did not arrive within 10 seconds\n$/s,
     );
   }
   t.deepEqual(service.calls, []);
@@ -153,13 +159,14 @@ test('a 413 is not lost to a TCP reset while a large body is still arriving', as
 });
 
 test('a malformed body gets one response, and its timeout is not reported as an error', async (t) => {
-  const { port, service, errors } = await serve(t, { bodyTimeoutMs: 20 });
+  const { port, service, errors } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(`${head(0).replace('Content-Length: 0', 'Transfer-Encoding: chunked')}1\r\n1\r\nzz\r\n`);
   const text = await client.closed();
   t.regex(text, /^HTTP\/1\.1 400 .*malformed HTTP: .*\n$/s);
   t.notRegex(text, /HTTP\/1\.1.*HTTP\/1\.1/s);
   t.false(client.wasReset());
+  await service.clock.elapse(REQUEST_TIMEOUT_MS);
   t.deepEqual(service.calls, []);
   t.deepEqual(errors, []);
 });

@@ -1,25 +1,20 @@
 /** Idle and send timeouts, tested with a mock clock. */
 import { once } from 'node:events';
 import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net';
-import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { KEEP_ALIVE_MS, SEND_TIMEOUT_MS } from '../../../src/base/limits.ts';
 import type { HttpResponse } from '../../../src/protocols/http/response.ts';
 import { HttpConnections, KEEP_ALIVE_GRACE_MS } from '../../../src/protocols/http/wire/fast-path.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { connectRaw, post } from './harness.ts';
 
-const HEAD_TIMEOUT_MS = 10_000;
 const LATE = /^HTTP\/1\.1 408 .*did not arrive in time\n$/s;
-
-mock.timers.enable({ apis: ['setInterval'] });
-test.after.always(() => mock.timers.reset());
-
-const seconds = (count: number) => mock.timers.tick(count * 1_000);
 
 /** A server that responds only when the test tells it to. */
 async function listen(t: ExecutionContext) {
   const asked: ((answer: HttpResponse) => void)[] = [];
   const sockets: Socket[] = [];
+  const clock = new FakeClock();
   let arrived = () => {};
   const connections = new HttpConnections({
     serveFast(_, done) {
@@ -29,7 +24,7 @@ async function listen(t: ExecutionContext) {
     connectHttp: (socket) => ({ parse: () => socket.destroy(), end: () => {} }),
     busy: () => {},
     idle: () => {},
-    requestTimeoutMs: HEAD_TIMEOUT_MS,
+    clock,
   });
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     sockets.push(socket);
@@ -39,6 +34,7 @@ async function listen(t: ExecutionContext) {
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
   return {
+    seconds: (count: number) => clock.advance(count * 1_000),
     connections,
     port,
     sockets,
@@ -59,7 +55,7 @@ async function listen(t: ExecutionContext) {
 }
 
 test('a connection that sends no request gets 408 and is closed', async (t) => {
-  const { connect } = await listen(t);
+  const { connect, seconds } = await listen(t);
   for (const what of ['the first connection', 'a later connection']) {
     const { client, closed, isOpen } = await connect();
     seconds(10);
@@ -71,7 +67,7 @@ test('a connection that sends no request gets 408 and is closed', async (t) => {
 });
 
 test('a client that is waiting for a response never times out as idle', async (t) => {
-  const { connect, asked } = await listen(t);
+  const { connect, asked, seconds } = await listen(t);
   const { client, isOpen } = await connect();
   client.write(post('c', '1'));
   const answer = await asked();
@@ -82,7 +78,7 @@ test('a client that is waiting for a response never times out as idle', async (t
 });
 
 test('the keep-alive timeout restarts with each response', async (t) => {
-  const { connect, asked } = await listen(t);
+  const { connect, asked, seconds } = await listen(t);
   const { client, closed, isOpen } = await connect();
   for (const text of ['1', '2']) {
     client.write(post('c', '1'));
@@ -97,7 +93,7 @@ test('the keep-alive timeout restarts with each response', async (t) => {
 });
 
 test('the client gets the full timeout to read the final response before the connection is closed', async (t) => {
-  const { connections, connect, asked } = await listen(t);
+  const { connections, connect, asked, seconds } = await listen(t);
   const { client, closed, isOpen } = await connect();
   client.write(post('c', '1'));
   const answer = await asked();
@@ -112,7 +108,7 @@ test('the client gets the full timeout to read the final response before the con
 });
 
 test('a client that stops reading is disconnected after the send timeout', async (t) => {
-  const { port, sockets, asked } = await listen(t);
+  const { port, sockets, asked, seconds } = await listen(t);
   const client = connectSocket(port, '127.0.0.1').pause();
   t.teardown(() => client.destroy());
   client.on('error', () => {}).write(post('c', '1'));

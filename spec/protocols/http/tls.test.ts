@@ -4,6 +4,7 @@ import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
+import { REQUEST_TIMEOUT_MS } from '../../../src/base/limits.ts';
 import { ConnectionLimits } from '../../../src/base/overload/connection-limits.ts';
 import { delayedWrites } from '../../app/node/test-service.ts';
 import { authority, identity, securityOf } from '../../base/security/credentials.ts';
@@ -78,7 +79,7 @@ test('a plaintext request to a TLS port gets a clear error', async (t) => {
 
 test('replayed, truncated or corrupted TLS traffic changes nothing and is disconnected', async (t) => {
   const security = securityOf({ own });
-  const { port, service, errors } = await serve(t, { security });
+  const { port, send, service, errors } = await serve(t, { security });
   const sent: Buffer[] = [];
   const below = connectPlain(port, '127.0.0.1');
   const write = below.write.bind(below);
@@ -97,22 +98,18 @@ test('replayed, truncated or corrupted TLS traffic changes nothing and is discon
   const recorded = Buffer.concat(sent).toString('latin1');
 
   const corrupted = `${recorded.slice(0, 60)}${'\xff'.repeat(30)}${recorded.slice(90)}`;
-  const impatient = await serve(t, { security, headTimeoutMs: 50 });
-  const wrong: readonly (readonly [string, number])[] = [
-    [recorded, port],
-    [corrupted, port],
-    [`\x16${'x'.repeat(20_000)}`, port],
-    [recorded.slice(0, 100), impatient.port],
-    [recorded.slice(0, 1), impatient.port],
-    ['', impatient.port],
-  ];
-  await Promise.all(
-    wrong.map(async ([bytes, to]) => {
-      const attacker = await connectRaw(t, to);
-      attacker.write(bytes);
-      await attacker.closed();
-    }),
-  );
+  for (const bytes of [recorded, corrupted, `\x16${'x'.repeat(20_000)}`]) {
+    const attacker = await connectRaw(t, port);
+    attacker.write(bytes);
+    await attacker.closed();
+  }
+  for (const bytes of [recorded.slice(0, 100), recorded.slice(0, 1), '']) {
+    const { client: attacker, socket } = await send(bytes);
+    service.clock.advance(REQUEST_TIMEOUT_MS - 1);
+    t.false(socket.destroyed);
+    service.clock.advance(1);
+    await attacker.closed();
+  }
   t.deepEqual(service.calls, ['increment c 1']);
   t.deepEqual(errors, []);
   client.write(post('c', '1'));
@@ -120,7 +117,7 @@ test('replayed, truncated or corrupted TLS traffic changes nothing and is discon
 });
 
 test('a client that disconnects during the TLS handshake releases its socket', async (t) => {
-  const { port } = await serve(t, { security: securityOf({ own }), headTimeoutMs: 600_000 });
+  const { port } = await serve(t, { security: securityOf({ own }) });
   for (const bytes of ['', '\x16', `\x16\x03\x01\x02\x00\x01${'x'.repeat(100)}`]) {
     const client = await connectRaw(t, port);
     client.write(bytes);
@@ -132,7 +129,7 @@ test('a client that disconnects during the TLS handshake releases its socket', a
 test('a connection counts toward the limit before its TLS handshake', async (t) => {
   let warnings = 0;
   const clients = new ConnectionLimits({ limit: 2, full: () => (warnings += 1) }, new FakeClock());
-  const { port, stop } = await serve(t, { security: securityOf({ own }), clients });
+  const { port, drain } = await serve(t, { security: securityOf({ own }), clients });
   const silent = [await connectRaw(t, port), await connectRaw(t, port)];
   const client = await connectTls(t, port);
   client.write(post('c', '1'));
@@ -140,6 +137,6 @@ test('a connection counts toward the limit before its TLS handshake', async (t) 
   t.is(warnings, 1);
   // Connections that never started a handshake must not delay shutdown.
   client.endWriting();
-  t.deepEqual(await stop(60_000), { cut: 0 });
+  t.deepEqual(await drain(), { cut: 0 });
   await Promise.all(silent.map((one) => one.closed()));
 });

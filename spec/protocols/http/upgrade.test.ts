@@ -1,16 +1,14 @@
 import test from 'ava';
+import { KEEP_ALIVE_MS } from '../../../src/base/limits.ts';
 import { delayedWrites } from '../../app/node/test-service.ts';
 import { connectRaw, echo, post, serve, TO_NODE_HTTP } from './harness.ts';
 
 test('an upgraded connection keeps the bytes sent with its head and has no timeout', async (t) => {
-  const { port } = await serve(t, { upgrades: echo, headTimeoutMs: 50 });
+  const { port, service } = await serve(t, { upgrades: echo });
   const link = await connectRaw(t, port);
   link.write('GET /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\nearly');
   t.regex(await link.received('early'), /^HTTP\/1\.1 101 Switching Protocols\r\n.*\r\n\r\nearly$/s);
-  // By the time this connection times out, the upgraded one would have too.
-  const late = await connectRaw(t, port);
-  late.write('GET /echo HT');
-  await late.received('HTTP/1.1 408');
+  service.clock.advance(2 * KEEP_ALIVE_MS);
   link.write(' and late');
   t.regex(await link.received('and late'), /early and late$/);
 });
@@ -33,7 +31,7 @@ for (const [what, upgrades] of [
 
 test('a pipelined upgrade waits for the responses to the requests before it', async (t) => {
   const { intercept, arrived, release } = delayedWrites();
-  const { port, stop } = await serve(t, { upgrades: echo, intercept });
+  const { port, drain } = await serve(t, { upgrades: echo, intercept });
   const client = await connectRaw(t, port);
   const upgrade = 'GET /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n';
   client.write(post('c', '1', TO_NODE_HTTP) + post('c', '2') + upgrade);
@@ -45,5 +43,5 @@ test('a pipelined upgrade waits for the responses to the requests before it', as
     await client.received('HTTP/1.1 101 '),
     /^HTTP\/1\.1 200 .*\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n3HTTP\/1\.1 101 /s,
   );
-  t.deepEqual(await stop(60_000), { cut: 0 });
+  t.deepEqual(await drain(), { cut: 0 });
 });

@@ -118,7 +118,7 @@ function createConnectionLimits({ settings, service, log, metrics }: ServerParts
   const limit = Math.min(fitting, maxClients(descriptors));
   const advice =
     'Idle connections are being closed. Find the client that is leaking them, or raise `ulimit -n` and the memory limit.';
-  const throttledLog = throttled(log, { by: ['token'] });
+  const throttledLog = throttled(log, { by: ['token'], clock: service.clock });
   const warn = (token?: string) =>
     throttledLog('warn', 'too many connections', { token, limit, descriptors, advice });
   return new ConnectionLimits(

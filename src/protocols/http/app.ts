@@ -3,7 +3,7 @@
 import type { Agent, RequestListener } from 'node:http';
 import Router from '@koa/router';
 import Koa from 'koa';
-import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts';
+import type { Clock } from '../../base/clock.ts';
 import { Gate } from '../../base/overload/gate.ts';
 import { OPEN } from '../../base/security/security.ts';
 import { SnapshotAbortedError } from '../../consensus/index.ts';
@@ -20,6 +20,7 @@ import { parseQuery } from './query.ts';
 import { type Respond, respond } from './response.ts';
 import { type App, type ClientSocket, type FastRoute, isWrite, type RawRequest } from './route.ts';
 import { matchOf, routesAt, unrouted } from './router.ts';
+import { DASHBOARD_PEER_TIMEOUT_MS } from './routes/dashboard.ts';
 import { needsRouting, withRouting } from './routing-headers.ts';
 import { isRead, targetOf } from './target.ts';
 
@@ -42,7 +43,8 @@ export interface AppOptions extends Api {
   readonly onError: OnError;
   /** The HTTP agent for requests to other nodes. */
   readonly agent?: Agent;
-  readonly bodyTimeoutMs?: number;
+  /** How long a query waits for another node, on top of the round trips. */
+  readonly peerTimeoutMs?: number | undefined;
 }
 
 /** The two entry points for requests, Koa and the fast path. Both call into dispatch.ts. */
@@ -50,6 +52,7 @@ export interface Handler {
   readonly serve: RequestListener;
   /** Never throws. */
   readonly serveFast: (request: RawRequest<FastRoute>, done: Respond, socket: ClientSocket) => void;
+  readonly clock: Clock;
   readonly gate: Gate;
   readonly tokenIn: Authenticator['tokenIn'];
   /** Whether browsers may use this Host header. */
@@ -58,13 +61,15 @@ export interface Handler {
 
 export function createHandler(options: AppOptions): Handler {
   const { execute, service, origins = [], hosts = [], onError } = options;
+  const { clock } = service;
   const {
     authenticator = new Authenticator(NO_TOKENS),
-    metrics = new Metrics(),
-    gate = new Gate(options.service.clock),
+    metrics = new Metrics(clock),
+    gate = new Gate(clock),
     log = () => {},
     certificateExpiry = () => null,
     agent = OPEN.agent({ keepAlive: true }),
+    peerTimeoutMs = DASHBOARD_PEER_TIMEOUT_MS,
   } = options;
   const app: App = {
     execute,
@@ -73,6 +78,7 @@ export function createHandler(options: AppOptions): Handler {
     metrics,
     log,
     agent,
+    peerTimeoutMs,
     certificateExpiry,
     document: DOCUMENT,
     serveBatched: (...request) => dispatchBatched(app, onError, ...request),
@@ -87,6 +93,7 @@ export function createHandler(options: AppOptions): Handler {
         : done;
       dispatchFast(app, request, send, onError, socket);
     },
+    clock,
     gate,
     tokenIn: (authorization) => authenticator.tokenIn(authorization),
     allowsHost: (host) => allowsHost(browsers, host),
@@ -94,7 +101,8 @@ export function createHandler(options: AppOptions): Handler {
 }
 
 function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa {
-  const { peerRoutes, onError, bodyTimeoutMs = REQUEST_TIMEOUT_MS } = options;
+  const { peerRoutes, onError } = options;
+  const { clock } = app.service;
   const peers = new Router({ sensitive: true, strict: true });
   peers.use((ctx, next) => {
     parseQuery(targetOf(ctx.url).query, []);
@@ -119,12 +127,13 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
       guardAgainstPages(browsers, ctx.req, match?.route);
       if (allowOrigins(browsers.origins, ctx)) return;
       if (match === null) return await next();
-      const response = await dispatch(app, match, ctx, bodyTimeoutMs);
+      const response = await dispatch(app, match, ctx);
       if (response === null) ctx.respond = false;
       else
         respond(
           ctx,
           withRouting(app.service, ctx.req.headers, isWrite(match.route) ? response : forReader(response)),
+          clock,
         );
     } catch (error) {
       // A body that arrived with the headers isn't parsed yet, and responding before that would close the connection.
@@ -132,7 +141,7 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
       const head = { ...headOf(ctx.req), isKeyed: ctx.state.isKeyed };
       const response = failedRequest(error, head, onError);
       head.route?.onProblem?.(app, response);
-      respond(ctx, response);
+      respond(ctx, response, clock);
     }
   });
   koa.use(peers.routes());
@@ -143,7 +152,7 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
     if (!isPublic) requireClient(app.authenticator, headers.authorization, isRead(method), ctx.req.socket);
     const matched: Router['stack'] = ctx.matched ?? [];
     const ofPeers = matched.flatMap((layer) => layer.methods);
-    respond(ctx, unrouted(method, path, ofPeers));
+    respond(ctx, unrouted(method, path, ofPeers), clock);
   });
   return koa;
 }

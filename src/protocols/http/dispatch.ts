@@ -237,7 +237,6 @@ export async function dispatch(
   app: App,
   { route, segments }: Pick<RawRequest, 'route' | 'segments'>,
   ctx: Context,
-  bodyTimeoutMs: number,
 ): Promise<HttpResponse | null> {
   const { req } = ctx;
   const { headers } = req;
@@ -255,7 +254,7 @@ export async function dispatch(
     const respond = (body: Buffer) =>
       SHEDDABLE.has(route) ? handle(route, call, ctx, body) : route.handle(call, ctx, body);
     if (route.maxBody === undefined) return respond(NO_BODY);
-    const body = await readBody(ctx, route.maxBody(call.args), bodyTimeoutMs);
+    const body = await readBody(ctx, route.maxBody(call.args), app.service.clock);
     // The token may have been revoked while the body was arriving. A handler that authorizes notices that itself.
     if (route.scope !== 'handler') authenticate(app, route, headers, req.socket);
     return respond(body);
@@ -264,7 +263,7 @@ export async function dispatch(
   if (route.method !== 'GET') {
     // A client that waits for 100 Continue learns about a bad name before it sends the body.
     if (segments[0] !== undefined) decodeName(segments[0]);
-    raw.body = (await readBody(ctx, MAX_INCREMENT_BODY, bodyTimeoutMs)).toString('latin1');
+    raw.body = (await readBody(ctx, MAX_INCREMENT_BODY, app.service.clock)).toString('latin1');
     defaultTo(ctx, defaultFormOf(raw));
     // The token may have been revoked in the meantime.
     client = authenticate(app, route, headers, req.socket);

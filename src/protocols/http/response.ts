@@ -3,6 +3,7 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import accepts from 'accepts';
 import type { Context } from 'koa';
+import type { Clock } from '../../base/clock.ts';
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../../base/error-codes.ts';
 import { LINGER_MS } from '../../base/limits.ts';
 import { cached } from '../../service/api/cache.ts';
@@ -88,11 +89,11 @@ export function formOfContent(method: string | undefined, type = ''): Form {
   return (method === 'POST' || method === 'PUT') && JSON_CONTENT.test(type) ? 'json' : 'text';
 }
 
-export function respond(ctx: Context, response: HttpResponse): void {
+export function respond(ctx: Context, response: HttpResponse, clock: Clock): void {
   const { method, headers } = ctx.req;
   const form = response.form ?? preferredForm(headers.accept) ?? ctx.state.form;
   ctx.respond = false;
-  sendResponse(ctx.req, ctx.res, response, form ?? formOfContent(method, headers['content-type']));
+  sendResponse(ctx.req, ctx.res, response, form ?? formOfContent(method, headers['content-type']), clock);
 }
 
 /** Does nothing if the client has disconnected. */
@@ -101,6 +102,7 @@ export function sendResponse(
   outgoing: ServerResponse,
   response: HttpResponse,
   form: Form,
+  clock: Clock,
 ): void {
   if (outgoing.headersSent || outgoing.destroyed || !request.socket.writable) return;
   const body = bodyOf(response, form);
@@ -113,7 +115,7 @@ export function sendResponse(
     ...(response.outcome && { [OUTCOME_HEADER]: response.outcome }),
     ...response.headers,
   });
-  if (isUploading) endAfterBody(request, outgoing, body);
+  if (isUploading) endAfterBody(request, outgoing, body, clock);
   else outgoing.end(body);
 }
 
@@ -135,12 +137,12 @@ export function hasBody({ headers }: IncomingMessage): boolean {
  * Responds immediately, but closes only once the client has stopped sending or a timeout expires. Closing
  * with unread bytes resets the connection, and the client could lose the response.
  */
-function endAfterBody(request: IncomingMessage, outgoing: ServerResponse, body: string): void {
+function endAfterBody(request: IncomingMessage, outgoing: ServerResponse, body: string, clock: Clock): void {
   const end = () => {
-    clearTimeout(timer);
+    clock.clear(timer);
     if (!outgoing.writableEnded) outgoing.end();
   };
-  const timer = setTimeout(end, LINGER_MS);
+  const timer = clock.setTimeout(end, LINGER_MS);
   request.once('end', end).once('close', end);
   outgoing.flushHeaders();
   outgoing.write(body);

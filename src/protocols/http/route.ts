@@ -106,6 +106,8 @@ export interface App extends Api {
   readonly log: Log;
   /** The HTTP agent for requests to other nodes. */
   readonly agent: Agent;
+  /** How long a query waits for another node, on top of the round trips. */
+  readonly peerTimeoutMs: number;
   /** When the node's TLS certificate chain expires. Null without TLS. */
   readonly certificateExpiry: () => Date | null;
   /** The OpenAPI document. A route can't import it, because it is built from the routes. */

@@ -9,15 +9,12 @@ import {
 } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { setTimeout as pause } from 'node:timers/promises';
 import { TLSSocket } from 'node:tls';
-import { SYSTEM_CLOCK } from '../../base/clock.ts';
 import {
   KEEP_ALIVE_MS,
   MAX_HEADER_BYTES,
   MAX_HEADER_FIELDS,
   MIN_IDLE_MS,
-  REQUEST_TIMEOUT_MS,
   TICK_MS,
 } from '../../base/limits.ts';
 import { ConnectionLimits, UNLIMITED } from '../../base/overload/connection-limits.ts';
@@ -31,7 +28,7 @@ import { badRequest, HttpProblem, type OnError } from './errors.ts';
 import { hasBody, problem, sendResponse } from './response.ts';
 import { isCounterPath } from './target.ts';
 import { interceptInput } from './wire/exchange.ts';
-import { HttpConnections, KEEP_ALIVE_GRACE_MS } from './wire/fast-path.ts';
+import { HttpConnections } from './wire/fast-path.ts';
 import { headProblem, rejectConnection } from './wire/malformed.ts';
 
 /** Handles requests that upgrade a connection to another protocol. */
@@ -48,7 +45,6 @@ export interface HttpServerOptions {
   readonly upgrades?: Upgrades;
   readonly clients?: ConnectionLimits;
   readonly security?: Security;
-  readonly headTimeoutMs?: number;
 }
 
 const NO_TLS = problem('tls-required', 'this port requires TLS: use https://, or --tls-ca FILE with quorate');
@@ -76,8 +72,9 @@ export class HttpServer {
   #stopping: Promise<{ readonly cut: number }> | null = null;
 
   constructor(handler: Handler, options: HttpServerOptions) {
-    const { evicted = () => {}, upgrades, security = OPEN, headTimeoutMs = REQUEST_TIMEOUT_MS } = options;
-    const clients = options.clients ?? new ConnectionLimits(UNLIMITED, SYSTEM_CLOCK);
+    const { evicted = () => {}, upgrades, security = OPEN } = options;
+    const { clock } = handler;
+    const clients = options.clients ?? new ConnectionLimits(UNLIMITED, clock);
     this.#handler = handler;
     this.#onError = options.onError;
     this.#clients = clients;
@@ -87,8 +84,8 @@ export class HttpServer {
         // HttpConnections enforces the header and idle timeouts, and the routes enforce the body timeout.
         headersTimeout: 0,
         requestTimeout: 0,
+        // This only sets the Keep-Alive header.
         keepAliveTimeout: KEEP_ALIVE_MS,
-        keepAliveTimeoutBuffer: KEEP_ALIVE_GRACE_MS,
         // `serve` rejects a request without Host with a clearer message.
         requireHostHeader: false,
         shouldUpgradeCallback: (request) =>
@@ -109,18 +106,18 @@ export class HttpServer {
     const httpListeners = server.listeners('connection');
     server.removeAllListeners('connection');
     this.#listener = new Listener({
-      clock: SYSTEM_CLOCK,
+      clock,
       security,
       clients,
       serve: (socket) => this.#accept(socket),
-      reject: (socket) => rejectConnection(socket.resume(), NO_TLS),
-      timeoutMs: headTimeoutMs,
+      reject: (socket) => rejectConnection(socket.resume(), NO_TLS, clock),
     });
     server.on('connection', (accepted: Socket) => this.#listener.enter(accepted));
     const connectHttp = (socket: Socket) => {
       for (const listener of httpListeners) listener.call(server, socket);
     };
     this.#connections = new HttpConnections({
+      clock,
       serveFast: handler.serveFast,
       hasRoom: () => handler.gate.hasRoom(),
       tokenOf: (socket) => clients.tokenOf(socket),
@@ -131,14 +128,13 @@ export class HttpServer {
       rankOf: (socket) => clients.rankOf(socket),
       busy: (socket) => clients.busy(socket),
       idle: (socket) => clients.idle(socket),
-      requestTimeoutMs: headTimeoutMs,
     });
     this.#handleSpecialRequests(upgrades);
   }
 
   /** Resolves once the server accepts connections. Port 0 picks a free port. */
   async listen(port: number, host?: string): Promise<AddressInfo> {
-    const address = await bind(this.#server, SYSTEM_CLOCK, port, host);
+    const address = await bind(this.#server, this.#handler.clock, port, host);
     this.#server.on('error', this.#onError);
     return address;
   }
@@ -172,7 +168,11 @@ export class HttpServer {
       );
     });
     this.#server.on('connect', ({ socket }: IncomingMessage) => {
-      rejectConnection(socket.resume(), problem('not-implemented', 'CONNECT is not supported'));
+      rejectConnection(
+        socket.resume(),
+        problem('not-implemented', 'CONNECT is not supported'),
+        this.#handler.clock,
+      );
     });
     this.#server.on('clientError', (error, socket: Socket) => this.#rejectMalformed(error, socket));
   }
@@ -215,13 +215,19 @@ export class HttpServer {
 
   #reject(outgoing: ServerResponse, error: HttpProblem): void {
     const { req } = outgoing;
-    sendResponse(req, outgoing, failedRequest(error, headOf(req), this.#onError), 'text');
+    sendResponse(
+      req,
+      outgoing,
+      failedRequest(error, headOf(req), this.#onError),
+      'text',
+      this.#handler.clock,
+    );
   }
 
   /** All earlier requests of the connection are answered, because node:http gets one request at a time. */
   #rejectMalformed(error: Error, socket: Socket): void {
     if (this.#connections.responseOn(socket)?.headersSent === true) socket.destroy();
-    else rejectConnection(socket, headProblem(error));
+    else rejectConnection(socket, headProblem(error), this.#handler.clock);
   }
 
   async #stopWithin(
@@ -229,17 +235,18 @@ export class HttpServer {
     others: Promise<unknown> | undefined,
     drained: () => Promise<void>,
   ): Promise<{ readonly cut: number }> {
+    const { clock } = this.#handler;
     // The port closes first, because each response from now on makes its client reconnect.
     const closed = new Promise((resolve) => this.#server.close(resolve));
     this.#connections.isStopping = true;
     // A connection that looks idle may have a request in transit. Wait briefly, so that it gets a response.
-    await pause(Math.min(boundMs, MIN_IDLE_MS));
+    if (boundMs > 0) await clock.pause(Math.min(boundMs, MIN_IDLE_MS));
     // After a stall, the timer fires before the sockets are read.
     await new Promise<void>(nextTurn);
     this.#connections.closeIdle();
     this.#listener.close();
-    const deadline = AbortSignal.timeout(boundMs);
-    while (this.#connections.unfinished > 0 && !deadline.aborted) await pause(TICK_MS);
+    const deadline = clock.monotonic() + boundMs;
+    while (this.#connections.unfinished > 0 && clock.monotonic() < deadline) await clock.pause(TICK_MS);
     await Promise.allSettled([others]);
     await drained();
     const cut = this.#connections.unfinished;

@@ -192,7 +192,7 @@ async function serveExport({ app, client, args }: Call, ctx: Context): Promise<H
     if (!client.may('read', '')) ctx.res.destroy();
   };
   const file = writeBackup({ consistency, source: app.service.self ?? 'unconfigured' }, result, nextTurn);
-  await streamSnapshot(ctx, result, file, {
+  await streamSnapshot(ctx, app.service.clock, result, file, {
     'Content-Type': 'application/x-ndjson',
     'Counter-Consistency': consistency,
   });

@@ -2,6 +2,7 @@
 
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import type { Context } from 'koa';
+import type { Clock, Timer } from '../../../base/clock.ts';
 import { MAX_BATCHED_REQUESTS, MAX_BATCHED_REQUESTS_BODY } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
 import { invalid } from '../errors.ts';
@@ -44,7 +45,7 @@ function serveAll(call: Call, { req, res }: Context, bytes: Buffer): null {
   if (!Array.isArray(requests) || requests.length === 0 || requests.length > MAX_BATCHED_REQUESTS)
     throw invalid(`requests must be a list of 1 to ${MAX_BATCHED_REQUESTS} requests, like ${EXAMPLE}`);
   for (const header of Object.entries(routingHeaders(call.app.service))) res.setHeader(...header);
-  const lines = new Lines(res, requests.length);
+  const lines = new Lines(res, requests.length, call.app.service.clock);
   for (const [index, request] of requests.entries())
     call.app.serveBatched(
       call.client,
@@ -96,11 +97,13 @@ const HEADERS = {
 /** Sends the responses in the order in which they complete. Most batches complete at once, and take a single write. */
 class Lines {
   readonly #outgoing: ServerResponse;
+  readonly #clock: Clock;
   #missing: number;
   #text = '';
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
 
-  constructor(outgoing: ServerResponse, count: number) {
+  constructor(outgoing: ServerResponse, count: number, clock: Clock) {
+    this.#clock = clock;
     this.#outgoing = outgoing;
     this.#missing = count;
   }
@@ -110,12 +113,12 @@ class Lines {
     if (closes) this.#outgoing.shouldKeepAlive = false;
     this.#missing -= 1;
     if (this.#missing === 0) this.#flush();
-    else this.#timer ??= setTimeout(() => this.#flush(), BATCH_FLUSH_MS);
+    else this.#timer ??= this.#clock.setTimeout(() => this.#flush(), BATCH_FLUSH_MS);
   }
 
   #flush(): void {
     const [outgoing, text] = [this.#outgoing, this.#text];
-    clearTimeout(this.#timer);
+    this.#clock.clear(this.#timer);
     this.#timer = undefined;
     this.#text = '';
     if (outgoing.destroyed || !outgoing.req.socket.writable) return;

@@ -1,7 +1,6 @@
 /** The change feed: the latest state of each counter that has changed since a cursor. */
 
 import type { Socket } from 'node:net';
-import { setTimeout as pause } from 'node:timers/promises';
 import { COUNTERS_PER_LIST, MAX_CONCURRENT_LISTS, sharesOf } from '../../../base/limits.ts';
 import { quote } from '../../../base/observe/quote.ts';
 import { Pool } from '../../../base/overload/pool.ts';
@@ -103,7 +102,7 @@ class ChangesRequest {
   readonly #prefix: string;
   readonly #after: IssuedCursor | 'now' | null;
   readonly #filter: ChangeFilter;
-  /** On the `performance.now()` clock. */
+  /** On the monotonic clock. */
   readonly #waitsUntil: number;
   readonly #changes: JsonObject[] = [];
   #characters = 0;
@@ -123,12 +122,13 @@ class ChangesRequest {
     this.#prefix = prefix;
     this.#after = after;
     this.#filter = new ChangeFilter(args, prefix, app.service);
-    this.#waitsUntil = performance.now() + (args.get(WAIT) ?? 0);
+    this.#waitsUntil = app.service.clock.monotonic() + (args.get(WAIT) ?? 0);
   }
 
   /** The changes of a response are all from one pass, so no name appears twice. */
   async serve(feed: Feed): Promise<HttpResponse | Unavailable> {
     const [prefix, socket, consumers] = [this.#prefix, this.#socket, this.#consumers];
+    const { clock } = this.#call.app.service;
     const ignoresDeletions = !this.#filter.passesDeletions;
     let cursor = this.#firstCursor(feed);
     // A pass that an earlier request has begun says nothing of the changes since then.
@@ -143,13 +143,13 @@ class ChangesRequest {
       cursor = this.#take(page, cursor);
       const isEmpty = this.#changes.length === 0;
       const leftMs =
-        isEmpty && feed.mayWait() && !socket.readableEnded ? this.#waitsUntil - performance.now() : 0;
+        isEmpty && feed.mayWait() && !socket.readableEnded ? this.#waitsUntil - clock.monotonic() : 0;
       const isOver =
         cursor.pass === null ? !isEmpty || isCurrent : this.#isFull || turns >= TURNS_PER_REQUEST;
       if (isOver && leftMs <= 0) return this.#response(feed, cursor);
       if (cursor.pass !== null) continue;
       const { least, perRequest } = POLL_INTERVAL_MS;
-      if (isCurrent) await pause(Math.min(leftMs, Math.max(least, perRequest * consumers.count)));
+      if (isCurrent) await clock.pause(Math.min(leftMs, Math.max(least, perRequest * consumers.count)));
       [isCurrent, turns] = [true, 0];
     }
   }

@@ -358,7 +358,7 @@ async function search(call: Call, turns: RoundRobin): Promise<HttpResponse> {
 async function ranking(call: Call, turns: RoundRobin): Promise<HttpResponse> {
   const { app, args } = call;
   const range = { app, turns, prefixes: searchedPrefixes(call), after: args.get(AFTER) ?? '' };
-  const slice = await rankedSlice(range, args.get(ORDER) ?? 'desc');
+  const slice = await rankedSlice(range, args.get(ORDER) ?? 'desc', call.app.service.clock);
   return 'type' in slice ? { ...unavailableResponse(slice, {}), form: 'json' } : onlyJson(slice);
 }
 

@@ -1,5 +1,6 @@
 /** Walks the several prefixes of a search in the dashboard. */
 
+import type { Clock } from '../../../base/clock.ts';
 import { COUNTERS_PER_LIST, LISTED_PER_TURN } from '../../../base/limits.ts';
 import { compareNames } from '../../../consensus/index.ts';
 import type { Unavailable } from '../../../service/api/execute.ts';
@@ -71,8 +72,12 @@ export interface RankedSlice {
   readonly next: string | null;
 }
 
-export async function rankedSlice(range: SearchRange, order: Order): Promise<RankedSlice | Unavailable> {
-  const [leaders, hasTime] = [leadersBy(order, DASHBOARD_RANKED), scanBudget(true)];
+export async function rankedSlice(
+  range: SearchRange,
+  order: Order,
+  clock: Clock,
+): Promise<RankedSlice | Unavailable> {
+  const [leaders, hasTime] = [leadersBy(order, DASHBOARD_RANKED), scanBudget(true, clock)];
   let scanned = 0;
   const end = await visitRange(range, LISTED_PER_TURN, ({ values, records }) => {
     for (const [name, { total }] of values) leaders.add({ name, amount: total });

@@ -24,7 +24,7 @@ import { DASHBOARD_FILES, dashboardFile } from './dashboard-files.ts';
 import { LIST_PARAMETERS, PREFIX, serveList } from './lists.ts';
 import { statusOf } from './status.ts';
 
-/** How long a dashboard query waits for a peer. */
+/** How long a dashboard query waits for a peer by default. */
 export const DASHBOARD_PEER_TIMEOUT_MS = 250;
 /** Dashboard queries that one node forwards to its peers at once. Each takes a connection to every peer. */
 export const MAX_CONCURRENT_DASHBOARD_QUERIES = 32;
@@ -143,7 +143,7 @@ export function queryPeers(call: Call, path: string): Promise<object> {
 }
 
 /** The queries forward the browser's token, so the responses reveal no more than a direct request would. */
-function peerQueries({ service, agent }: App) {
+function peerQueries({ service, agent, peerTimeoutMs }: App) {
   const pool = new Pool('concurrent dashboard queries', sharesOf(MAX_CONCURRENT_DASHBOARD_QUERIES));
   const peers = () => service.configuration().nodes.filter(({ address }) => address !== service.self);
 
@@ -153,9 +153,11 @@ function peerQueries({ service, agent }: App) {
       throw new HttpProblem('unavailable', refusal.reason, { headers: { 'Retry-After': '1' } });
     const { authorization } = raw.fields.headers;
     const travel = QUERY_ROUND_TRIPS * service.farthest;
-    const timeout = DASHBOARD_PEER_TIMEOUT_MS + travel;
+    const timeout = peerTimeoutMs + travel;
     return Promise.all(
-      urls.map((url) => (url === null ? null : fetchJson(agent, url, authorization, timeout))),
+      urls.map((url) =>
+        url === null ? null : fetchJson(agent, url, authorization, service.clock.timeout(timeout)),
+      ),
     ).finally(() => pool.release(client));
   }
 
@@ -219,13 +221,13 @@ async function fetchJson(
   agent: Agent,
   url: string,
   authorization: string | undefined,
-  timeout: number,
+  signal: AbortSignal,
 ): Promise<unknown> {
   try {
     const { status, body } = await httpRequest(url, {
       agent,
       headers: { accept: 'application/json', authorization },
-      signal: AbortSignal.timeout(timeout),
+      signal,
       maxBytes: MAX_DASHBOARD_RESPONSE_BYTES,
     });
     return status === 200 ? JSON.parse(body) : null;

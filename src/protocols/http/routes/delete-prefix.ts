@@ -122,7 +122,7 @@ class Deletion {
   async #scan(turns: RoundRobin, isDryRun: boolean): Promise<Tally | Failure> {
     const { app, args } = this.#call;
     const tally: Tally = { matched: 0, customers: 0, examples: [], next: args.get(AFTER) || null };
-    const hasTime = scanBudget(args.has(PAGED));
+    const hasTime = scanBudget(args.has(PAGED), app.service.clock);
     const size = isDryRun ? LISTED_PER_TURN : sliceSize(this.#call);
     for (;;) {
       await turns.next(this.#socket);

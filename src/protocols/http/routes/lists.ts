@@ -229,7 +229,7 @@ async function visitPages(
 async function sum(app: App, turns: RoundRobin, request: ListRequest): Promise<HttpResponse> {
   let total = 0n;
   let [count, next]: [number, string | null] = [0, null];
-  const hasTime = scanBudget(request.isPaged);
+  const hasTime = scanBudget(request.isPaged, app.service.clock);
   const failure = await visitPages(app, turns, request, (page) => {
     const { values, records } = page;
     for (const [, value] of values) total += request.shown === 'value' ? value.total : availableOf(value);
@@ -275,7 +275,7 @@ async function rank(order: Order, app: App, turns: RoundRobin, request: ListRequ
   const { prefix, limit, shown } = request;
   // A value with a history is too large to keep.
   const leaders = leadersBy<Contender & { stock?: Stock }>(order, limit);
-  const hasTime = scanBudget(request.isPaged);
+  const hasTime = scanBudget(request.isPaged, app.service.clock);
   let [scanned, kept, next]: [number, number, string | null] = [0, 0, null];
   const failure = await visitPages(app, turns, request, (page, keep) => {
     for (const [name, value] of page.values) {

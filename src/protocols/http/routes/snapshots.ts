@@ -3,6 +3,7 @@
 import type { ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import type { Context } from 'koa';
+import type { Clock, Timer } from '../../../base/clock.ts';
 import { MAX_SNAPSHOT_AGE_MS, type PoolLimits, RANKS } from '../../../base/limits.ts';
 import { type Holder, Pool, type Refusal } from '../../../base/overload/pool.ts';
 import type { OpenSnapshot } from '../../../service/api/execute.ts';
@@ -33,12 +34,18 @@ interface Use {
  * customer with an unrelated prefix, so a client also loses its slot if it reads slowly while others are waiting.
  */
 class Slots extends Pool {
+  readonly #clock: Clock;
   readonly #running = new Set<Use>();
   /** In the order of arrival. */
   readonly #waiting = new Map<Holder, () => void>();
-  /** When each token last lost a slot, on the `performance.now()` clock. */
+  /** When each token last lost a slot, on the monotonic clock. */
   readonly #evictedAt = new WeakMap<Holder, number>();
-  #checks: NodeJS.Timeout | undefined;
+  #checks: Timer | undefined;
+
+  constructor(what: string, limits: PoolLimits, clock: Clock) {
+    super(what, limits);
+    this.#clock = clock;
+  }
 
   /** Resolves to null once `use` has a slot. */
   async enter(use: Use): Promise<Refusal | null> {
@@ -52,13 +59,13 @@ class Slots extends Pool {
     if (refusal === null || refusal.rank === null || this.#waiting.has(holder)) return refusal;
     return new Promise((resolve) => {
       const end = (result: Refusal | null) => {
-        clearTimeout(timer);
+        this.#clock.clear(timer);
         this.#waiting.delete(holder);
         resolve(result);
       };
-      const timer = setTimeout(end, SLOT_TIMEOUT_MS, refusal).unref();
+      const timer = this.#clock.setTimeout(() => end(refusal), SLOT_TIMEOUT_MS).unref();
       this.#waiting.set(holder, () => take() ?? end(null));
-      this.#checks ??= setInterval(() => this.#check(), STALL_CHECK_INTERVAL_MS).unref();
+      this.#checks ??= this.#clock.setInterval(() => this.#check(), STALL_CHECK_INTERVAL_MS).unref();
     });
   }
 
@@ -76,7 +83,7 @@ class Slots extends Pool {
 
   #check(): void {
     if (this.#waiting.size === 0) {
-      clearInterval(this.#checks);
+      this.#clock.clear(this.#checks);
       this.#checks = undefined;
     }
     for (const use of this.#running) if (use.response.writableNeedDrain) use.stalls += 1;
@@ -87,7 +94,7 @@ class Slots extends Pool {
         .filter(({ holder, stalls }) => stalls >= MAX_STALLS && holder.rank >= Math.max(rank, RANKS.service))
         .sort((a, b) => b.holder.rank - a.holder.rank || b.stalls - a.stalls);
       if (slowest === undefined) continue;
-      this.#evictedAt.set(slowest.holder, performance.now());
+      this.#evictedAt.set(slowest.holder, this.#clock.monotonic());
       slowest.response.destroy();
       this.leave(slowest);
     }
@@ -99,7 +106,7 @@ class Slots extends Pool {
  * requests without one take nothing from those that have one.
  */
 export function inSlot(what: string, limits: PoolLimits, handle: KoaRoute['handle']): KoaRoute['handle'] {
-  const slotsOf = perApp(() => new Slots(what, limits));
+  const slotsOf = perApp(({ service }) => new Slots(what, limits, service.clock));
   return async (call, ctx, body) => {
     const slots = slotsOf(call.app);
     const use = { holder: call.client, response: ctx.res, stalls: 0 };
@@ -116,13 +123,14 @@ export function inSlot(what: string, limits: PoolLimits, handle: KoaRoute['handl
 /** Sends `body` as fast as the client reads it, and closes the snapshot. An error after the headers aborts the connection. */
 export async function streamSnapshot(
   ctx: Context,
+  clock: Clock,
   snapshot: OpenSnapshot,
   body: AsyncIterable<string>,
   headers: Headers,
 ): Promise<void> {
   const { res: response } = ctx;
   const { unresponsive } = snapshot;
-  const deadline = setTimeout(() => response.destroy(), MAX_SNAPSHOT_AGE_MS);
+  const deadline = clock.setTimeout(() => response.destroy(), MAX_SNAPSHOT_AGE_MS);
   try {
     ctx.respond = false;
     response.writeHead(200, {
@@ -139,7 +147,7 @@ export async function streamSnapshot(
     response.destroy();
     ctx.app.emit('error', error);
   } finally {
-    clearTimeout(deadline);
+    clock.clear(deadline);
     snapshot.close();
   }
 }

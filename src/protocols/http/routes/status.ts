@@ -74,8 +74,8 @@ export function statusOf(
     credentialsRejected: isRejected(files.credentials),
     tzdata: TZDATA,
     started: new Date(performance.timeOrigin).toISOString(),
-    /** In seconds. */
-    uptime: performance.now() / 1_000,
+    /** In seconds. The system's monotonic clock starts with the process. */
+    uptime: service.clock.monotonic() / 1_000,
     ready,
     reason,
     claimedBy,

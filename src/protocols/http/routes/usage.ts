@@ -219,7 +219,7 @@ async function serveReport(call: Call, ctx: Context): Promise<HttpResponse | nul
     // No name can imitate the trailer: NDJSON escapes its newlines, and CSV doubles its quotes.
     yield hash === null ? piece : piece + jsonLine({ rows, sha256: hash.update(piece).digest('hex') });
   }
-  await streamSnapshot(ctx, report, pieces(report), {
+  await streamSnapshot(ctx, app.service.clock, report, pieces(report), {
     'Content-Type': format.type,
     'Counter-Consistency': 'linearizable',
     ...(warning !== null && { 'Counter-Warning': warning }),

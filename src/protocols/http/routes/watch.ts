@@ -31,10 +31,11 @@ export function watch(
   request: IncomingMessage,
   response: ServerResponse,
 ): void {
+  const { clock } = service;
   let last: bigint | string | null = null;
-  const beat = setInterval(() => response.write(': keep-alive\n\n'), WATCH_HEARTBEAT_INTERVAL_MS);
+  const beat = clock.setInterval(() => response.write(': keep-alive\n\n'), WATCH_HEARTBEAT_INTERVAL_MS);
   const finish = () => {
-    clearInterval(beat);
+    clock.clear(beat);
     response.end();
   };
   const end = client.watch(service, name, (result) => {
@@ -42,7 +43,7 @@ export function watch(
     if (response.writableEnded) return;
     if (result.type !== 'read') {
       const failure = failureResponse(service.self, result);
-      if (!response.headersSent) sendResponse(request, response, failure, 'text');
+      if (!response.headersSent) sendResponse(request, response, failure, 'text', clock);
       else if (!response.writableEnded) {
         response.write(`event: error\ndata: ${JSON.stringify(failure.json)}\n\n`);
         // The headers promised keep-alive, but a reconnect on this connection would reach the same node.
@@ -70,7 +71,7 @@ export function watch(
   // Treat a half-close as the end of the stream, because it usually means that the client is gone.
   socket.once('end', finish);
   response.once('close', () => {
-    clearInterval(beat);
+    clock.clear(beat);
     socket.off('end', finish);
     end();
   });

@@ -11,8 +11,14 @@
 
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { SYSTEM_CLOCK } from '../../../base/clock.ts';
-import { KEEP_ALIVE_MS, MAX_PIPELINED, RANKS, SEND_TIMEOUT_MS } from '../../../base/limits.ts';
+import type { Clock, Timer } from '../../../base/clock.ts';
+import {
+  KEEP_ALIVE_MS,
+  MAX_PIPELINED,
+  RANKS,
+  REQUEST_TIMEOUT_MS,
+  SEND_TIMEOUT_MS,
+} from '../../../base/limits.ts';
 import { receive, stopReceiving } from '../../../base/net/sockets.ts';
 import type { Rank } from '../../../base/overload/pool.ts';
 import { Scheduler, TimeSlice } from '../../../base/overload/scheduler.ts';
@@ -48,6 +54,7 @@ export const HTTP_TURN_MS = 5;
 export const KEEP_ALIVE_GRACE_MS = 1_000;
 
 export interface HttpConnectionsOptions {
+  readonly clock: Clock;
   /** Never throws. */
   readonly serveFast: (request: FastRequest, done: Respond, socket: Socket) => void;
   /** Whether another request would start at once. A pipeline's consistent reads must, or they could fall into different rounds. */
@@ -70,12 +77,10 @@ export interface HttpConnectionsOptions {
   readonly evicted?: (socket: Socket) => void;
   /** The rank of the connection's token. */
   readonly rankOf?: (socket: Socket) => Rank;
-  /** The timeout in milliseconds for the first request to arrive, and for each request to arrive in full. */
-  readonly requestTimeoutMs: number;
 }
 
-/** The longest interval between checks for idle connections. */
-const TIMEOUT_CHECK_INTERVAL_MS = 1_000;
+/** The interval between checks for idle connections. A timeout can be late by this much. */
+export const TIMEOUT_CHECK_INTERVAL_MS = 1_000;
 /** The minimum that a time slice is charged for any request or piece of input. */
 const MIN_COST = 128;
 /** The shared time slice that a request to node:http costs on top of its bytes. */
@@ -99,33 +104,50 @@ export class HttpConnections {
   /** While true, each connection closes after its next response. */
   isStopping = false;
   /** The unit of work is one parsed byte. */
-  readonly scheduler = new Scheduler(
-    {
-      perConnection: HTTP_BYTES_PER_TURN,
-      perTurn: ALL_HTTP_BYTES_PER_TURN,
-      maxMs: HTTP_TURN_MS,
-    },
-    SYSTEM_CLOCK,
-  );
+  readonly scheduler: Scheduler;
   readonly #connections = new Map<Socket, HttpConnection>();
   /** By rank, the bytes that each connection buffers. The connection that has been buffering longest comes first. */
   readonly #buffering = Object.values(RANKS).map(() => new Map<HttpConnection, number>());
   #bufferedBytes = 0;
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer: Timer;
+  #date: string | null = null;
+  #dateTimer: Timer | null = null;
 
   constructor(options: HttpConnectionsOptions) {
+    const { clock } = options;
     this.options = options;
-    const intervalMs = Math.min(TIMEOUT_CHECK_INTERVAL_MS, options.requestTimeoutMs);
+    this.scheduler = new Scheduler(
+      { perConnection: HTTP_BYTES_PER_TURN, perTurn: ALL_HTTP_BYTES_PER_TURN, maxMs: HTTP_TURN_MS },
+      clock,
+    );
     // One timer serves all connections, because a per-connection timer would need a reset on every read and
     // write.
-    this.#timer = setInterval(() => {
-      for (const connection of this.#connections.values()) connection.waited(intervalMs);
-    }, intervalMs).unref();
+    const check = () => {
+      for (const connection of this.#connections.values()) connection.waited(TIMEOUT_CHECK_INTERVAL_MS);
+    };
+    this.#timer = clock.setInterval(check, TIMEOUT_CHECK_INTERVAL_MS).unref();
   }
 
-  /** Stops the timer, which would keep a stopped node in memory. */
+  /** Stops the timers, which would keep a stopped node in memory. */
   close(): void {
-    clearInterval(this.#timer);
+    this.options.clock.clear(this.#timer);
+    this.options.clock.clear(this.#dateTimer);
+  }
+
+  /** The Date header. Like node:http, this reads the clock once per second. */
+  get date(): string {
+    return this.#date ?? this.#readDate();
+  }
+
+  #readDate(): string {
+    const { clock } = this.options;
+    const now = clock.wall();
+    const expire = () => {
+      this.#date = null;
+    };
+    this.#dateTimer = clock.setTimeout(expire, 1_000 - (now % 1_000)).unref();
+    this.#date = new Date(now).toUTCString();
+    return this.#date;
   }
 
   accept(socket: Socket): void {
@@ -281,7 +303,7 @@ class HttpConnection {
     // Routes that read a body have their own timeout.
     const isInHead = this.#exchange === null ? this.#isCut || !this.#hasResponded : this.response === null;
     const isDue = isInHead && socket.writable;
-    const limit = isDue ? this.#all.options.requestTimeoutMs : KEEP_ALIVE_MS + KEEP_ALIVE_GRACE_MS;
+    const limit = isDue ? REQUEST_TIMEOUT_MS : KEEP_ALIVE_MS + KEEP_ALIVE_GRACE_MS;
     if (this.#silence <= limit) return;
     if (isDue) this.#reject(LATE);
     else socket.destroy();
@@ -411,7 +433,7 @@ class HttpConnection {
     const isLast = isIdle && (this.#isOver || isDone || this.#all.isStopping);
     this.#silence = 0;
     this.#hasResponded = true;
-    socket.write(serialize(response, form, isLast), this.#onWritten);
+    socket.write(serialize(response, form, isLast, this.#all.date), this.#onWritten);
     if (!isIdle) return;
     this.#all.options.idle(socket);
     if (isLast) {
@@ -464,6 +486,8 @@ class HttpConnection {
     this.#all.options.busy(this.#socket);
     if (this.#all.isStopping) response.shouldKeepAlive = false;
     response.once('prefinish', this.#account).once('close', () => {
+      // node:http has just started its keep-alive timer, which doesn't know about requests on the fast path.
+      this.#socket.setTimeout(0);
       exchange.isAnswered = true;
       this.#all.options.idle(this.#socket);
       this.#completeExchange();
@@ -481,8 +505,6 @@ class HttpConnection {
     this.#timeSlice.exhaust();
     this.#silence = 0;
     this.#hasResponded = true;
-    // The keep-alive timer of node:http doesn't know about requests on the fast path.
-    this.#socket.setTimeout(0);
   }
 
   /** Returns the input that is not served yet. */
@@ -514,7 +536,7 @@ class HttpConnection {
 
   #reject(response: HttpResponse): void {
     this.#discardInput();
-    rejectConnection(this.#socket, response);
+    rejectConnection(this.#socket, response, this.#all.options.clock);
   }
 
   /**
@@ -556,24 +578,11 @@ function startOf(status: number, form: Form): string {
 const USUAL_START = ownString(startOf(200, 'text'));
 
 /** Formats a response as node:http does. */
-function serialize(response: HttpResponse, form: Form, isLast: boolean): string {
+function serialize(response: HttpResponse, form: Form, isLast: boolean, date: string): string {
   const { status, headers, outcome } = response;
   const body = bodyOf(response, form);
   let head = `${status === 200 && form === 'text' ? USUAL_START : startOf(status, form)}${Buffer.byteLength(body)}\r\nCache-Control: no-store\r\n`;
   if (outcome !== undefined) head += `${OUTCOME_HEADER}: ${outcome}\r\n`;
   for (const name in headers) head += `${name}: ${headers[name]}\r\n`;
-  return `${head}Date: ${httpDate()}\r\n${isLast ? CLOSE : KEEP_ALIVE}${body}`;
-}
-
-let date: string | null = null;
-
-/** The Date header. Like node:http, this reads the clock once per second. */
-function httpDate(): string {
-  if (date !== null) return date;
-  const now = new Date();
-  setTimeout(() => {
-    date = null;
-  }, 1_000 - now.getMilliseconds()).unref();
-  date = now.toUTCString();
-  return date;
+  return `${head}Date: ${date}\r\n${isLast ? CLOSE : KEEP_ALIVE}${body}`;
 }

@@ -1,7 +1,7 @@
 /** Error responses for requests that could not be parsed, which are written directly to the socket. */
 
 import type { Socket } from 'node:net';
-import { SYSTEM_CLOCK } from '../../../base/clock.ts';
+import type { Clock } from '../../../base/clock.ts';
 import { MAX_HEADER_BYTES, MAX_URL_BYTES } from '../../../base/limits.ts';
 import { endWith } from '../../../base/net/sockets.ts';
 import { type HttpResponse, problem, reasonPhrase } from '../response.ts';
@@ -45,7 +45,11 @@ function reasonOf(error: Error): string {
 }
 
 /** Sends a text response and closes. It lingers for a while, so that a reset can't destroy the response. */
-export function rejectConnection(socket: Socket, { status, headers, text }: HttpResponse): void {
+export function rejectConnection(
+  socket: Socket,
+  { status, headers, text }: HttpResponse,
+  clock: Clock,
+): void {
   if (!socket.writable) {
     socket.destroy();
     return;
@@ -58,5 +62,5 @@ export function rejectConnection(socket: Socket, { status, headers, text }: Http
     'Content-Type: text/plain; charset=utf-8',
     `Content-Length: ${Buffer.byteLength(text)}`,
   ];
-  endWith(socket, `${head.join('\r\n')}\r\n\r\n${text}`, SYSTEM_CLOCK);
+  endWith(socket, `${head.join('\r\n')}\r\n\r\n${text}`, clock);
 }
