@@ -6,6 +6,7 @@ import { POLICIES_START_SEARCH_MS, readPolicies } from '../../../src/app/node/po
 import { EMPTY, type NodeStore } from '../../../src/consensus/store/store.ts';
 import type { PolicyHolder } from '../../../src/counter/policy/reload.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 
 const billed = (prefix: string) =>
@@ -23,7 +24,12 @@ async function directoryWith(t: ExecutionContext, last: string | null) {
   const events: string[] = [];
   async function start(text: string, counters: Pick<NodeStore, 'snapshot'> = store) {
     await writeFile(file, text);
-    const apply = await readPolicies(file, directory, (_, message) => void events.push(message));
+    const apply = await readPolicies(
+      file,
+      directory,
+      (_, message) => void events.push(message),
+      new FakeClock(),
+    );
     const reloader = await apply(target, counters, true);
     if (reloader === null) throw new Error('the node has no policy file');
     t.teardown(() => reloader.close());
@@ -91,7 +97,7 @@ test('a start that cannot fall back to the previous policies waits for the whole
   for (const isEmbedded of [true, false]) {
     const { copy, file, store, target } = await directoryWith(t, billed('api:'));
     await writeFile(file, billed('api:us:'));
-    const apply = await readPolicies(isEmbedded ? file : undefined, dirname(copy), () => {});
+    const apply = await readPolicies(isEmbedded ? file : undefined, dirname(copy), () => {}, new FakeClock());
     function* counters() {
       const overdue = AbortSignal.timeout(2 * POLICIES_START_SEARCH_MS);
       while (!overdue.aborted) yield ['api:deleted', EMPTY] as const;

@@ -73,8 +73,9 @@ export class TestService extends Service<ServedNode> {
     } = options;
     const calls: string[] = [];
     const settings = { keyRetention: MAX_RETENTION_MS, maxKeys };
-    super(servedNode(cluster, node, calls), {
-      clock: new FakeClock(clock),
+    const fakeClock = new FakeClock(clock);
+    super(servedNode(cluster, node, fakeClock, calls), {
+      clock: fakeClock,
       settings,
       store: cluster.testNode(node).store,
       log: serviceLog,
@@ -192,14 +193,14 @@ const HEALTHY_LINKS = {
   mesh: { relayOf: () => undefined, isToBlame: () => false },
 };
 
-/** Takes the place of `ClusterNode`, which needs sockets and real clocks. spec/consensus/membership tests that one. */
-function servedNode(cluster: TestCluster, id: NodeId, calls: string[]): ServedNode {
-  const { core, clock } = cluster.testNode(id);
-  const reachability = new Reachability();
+/** Takes the place of `ClusterNode`, which needs sockets. spec/consensus/membership tests that one. */
+function servedNode(cluster: TestCluster, id: NodeId, clock: FakeClock, calls: string[]): ServedNode {
+  const { core, clock: clusterClock } = cluster.testNode(id);
+  const reachability = new Reachability(clock);
   return {
     id,
     core,
-    clock,
+    clusterClock,
     failure: null,
     admission: { rejection: null, claims: { claimant: null } },
     links: { requestPeer: async () => null },

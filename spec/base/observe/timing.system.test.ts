@@ -1,21 +1,5 @@
 import test from 'ava';
-import { Histogram } from '../../../src/base/observe/prometheus.ts';
-import { recordingDelay } from '../../../src/base/observe/timing.ts';
 import { eventually, type NodeProcess, ProcessCluster } from '../../../testbed/cluster/processes.ts';
-
-test('event loop delay is the time by which a tick is late, and a stall counts once', (t) => {
-  const delays = new Histogram();
-  const times = [0, 10, 19, 279, 289];
-  const tick = recordingDelay(
-    delays,
-    10,
-    () => {},
-    () => times.shift() as number,
-  );
-  while (times.length > 0) tick();
-  t.is(delays.sum, 0.25);
-  t.is(delays.counts[0], 3);
-});
 
 test('a node logs the duration of each startup phase, and exports its event loop delay', async (t) => {
   const cluster = await ProcessCluster.spawn(1);

@@ -4,10 +4,12 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { KeyPair } from '../../../src/app/cli/certificates.ts';
 import { CredentialReloader } from '../../../src/base/security/credential-reload.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import {
   authority,
   CLIENT_AUTH,
   foreignAuthority,
+  ISSUED_AT,
   identity,
   type Logged,
   newCa,
@@ -75,9 +77,11 @@ async function mounted(t: ExecutionContext, initial: Readonly<Record<string, str
   await mount(initial);
   for (const file of ['cert', 'key', 'ca']) await symlink(join('..data', file), at(file));
   const logged: Logged[] = [];
+  const clock = new FakeClock({ now: ISSUED_AT });
   const reloader = await CredentialReloader.start({
     files: { tlsCert: at('cert'), tlsKey: at('key'), tlsCa: initial.ca && at('ca') },
     acceptsUnsecured: false,
+    clock,
     log: (level, event, fields = {}) => logged.push({ level, event, fields }),
   });
   return {
@@ -168,7 +172,7 @@ test('a certificate that expires soon is logged once', async (t) => {
 
 test('a node does not start with invalid credential files', async (t) => {
   const start = (files: object) =>
-    CredentialReloader.start({ files, acceptsUnsecured: false, log: () => {} });
+    CredentialReloader.start({ files, acceptsUnsecured: false, clock: new FakeClock(), log: () => {} });
   await t.throwsAsync(mounted(t, { ...filesOf(first), key: second.key }), {
     message: /does not match/,
   });
@@ -224,7 +228,7 @@ test('the expiry is the earliest in the chain, and ignores other CAs in the bund
     cert: own.certificate + intermediate.certificate,
   });
   const days = () =>
-    Math.round((Number(reloader.security.credentials.tls?.expiresAt) - Date.now()) / 86_400_000);
+    Math.round((Number(reloader.security.credentials.tls?.expiresAt) - ISSUED_AT) / 86_400_000);
   t.is(days(), 5);
   await mount(filesOf(await identity(root, ['a'], 20), trusted));
   await reloader.reload();

@@ -5,12 +5,16 @@ import * as x509 from '@peculiar/x509';
 import { certify, type KeyPair, newAuthority, newKey } from '../../../src/app/cli/certificates.ts';
 import { checkCredentials, type LoadedFiles } from '../../../src/base/security/credentials.ts';
 import { Security, type SecurityOptions } from '../../../src/base/security/security.ts';
+import { FakeClock } from '../../fake-clock.ts';
 
 export interface Logged {
   readonly level: string;
   readonly event: string;
   readonly fields: Readonly<Record<string, unknown>>;
 }
+
+/** OpenSSL checks a certificate against the real date, so ours count their days from the start of this process. */
+export const ISSUED_AT = Math.floor(performance.timeOrigin);
 
 export const authority = await newAuthority(10);
 export const foreignAuthority = await newAuthority(10);
@@ -48,8 +52,8 @@ export async function reissued(own: KeyPair, by: KeyPair, changes: Changes): Pro
   const certificate = await x509.X509CertificateGenerator.create({
     subject: subjectName,
     issuer: new x509.X509Certificate(by.certificate).subjectName,
-    notBefore: new Date(Date.now() + validFrom * 86_400_000),
-    notAfter: new Date(Date.now() + validUntil * 86_400_000),
+    notBefore: new Date(ISSUED_AT + validFrom * 86_400_000),
+    notAfter: new Date(ISSUED_AT + validUntil * 86_400_000),
     publicKey,
     signingKey: createPrivateKey(by.key).toCryptoKey(algorithm, false, ['sign']),
     signingAlgorithm: algorithm,
@@ -89,5 +93,8 @@ export function securityOf(
   const logged: Logged[] = [];
   const log = (level: string, event: string, fields: Logged['fields'] = {}) =>
     logged.push({ level, event, fields });
-  return Object.assign(new Security(checkCredentials(loadedFilesOf(given)), { log, ...options }), { logged });
+  return Object.assign(
+    new Security(checkCredentials(loadedFilesOf(given)), { log, clock: new FakeClock(), ...options }),
+    { logged },
+  );
 }

@@ -1,24 +1,25 @@
 /** Links and requests between nodes that are listed by host name. */
+
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { LOOKUP_TIMEOUT_MS, TICK_MS } from '../../../src/base/limits.ts';
 import { MAX_HOST_NAMES, Resolver } from '../../../src/base/net/resolver.ts';
 import { type LookupResult, SystemLookup } from '../../../src/base/net/system-lookup.ts';
 import { authority, type Given, identity, securityOf } from '../../base/security/credentials.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { downs, portOf, startNode, tick, until } from './nodes.ts';
 
 const at = (...addresses: string[]): LookupResult => ({ found: addresses.map((address) => ({ address })) });
 
 /** Lookups of names that aren't in `zone` are never answered. */
-function resolverOf(zone: Map<string, LookupResult>, clock = () => 0) {
+function resolverOf(zone: Map<string, LookupResult>, clock = new FakeClock()) {
   const [asked, logged]: [string[], string[]] = [[], []];
   const lookup = async (host: string) => {
     asked.push(host);
     return zone.get(host) ?? new Promise<never>(() => {});
   };
-  const resolver = new Resolver((_, event) => void logged.push(event), { lookup, close() {} }, clock);
+  const resolver = new Resolver((_, event) => void logged.push(event), clock, { lookup, close() {} });
   return { resolver, asked, logged };
 }
 
@@ -28,16 +29,22 @@ async function pair(t: ExecutionContext, given: Given = {}, hostOfB = '127.0.0.2
     ['a.test', at('127.0.0.1')],
     ['b.test', at(hostOfB)],
   ]);
+  const clock = new FakeClock();
   let turns = 0;
   const start = async (name: string, host: string) => {
-    const dns = resolverOf(zone, () => (turns / 10) * TICK_MS);
-    const node = await startNode(host, name, securityOf(given, { resolver: dns.resolver }));
+    const dns = resolverOf(zone, clock);
+    const node = await startNode(host, name, securityOf(given, { resolver: dns.resolver, clock }));
     t.teardown(node.kill);
     return { ...node, dns, node: `${name}:${portOf(node.server)}` };
   };
   const [a, b] = [await start('a.test', '127.0.0.1'), await start('b.test', hostOfB)];
   for (const { configure, node } of [a, b]) configure([a.node, b.node], { self: node });
-  const run = (holds: () => boolean) => until(holds, () => tick(turns++ % 10 === 0 ? 1 : 0, a, b));
+  const run = (holds: () => boolean) =>
+    until(holds, () => {
+      if (turns++ % 10 !== 0) return;
+      clock.advance(TICK_MS);
+      tick(1, a, b);
+    });
   const linked = () => run(() => a.links.alive().size + b.links.alive().size === 2);
   return { a, b, zone, run, linked };
 }
@@ -92,8 +99,6 @@ for (const [mode, given] of Object.entries({ plain: {}, secured: { secret: 'a'.r
       t.teardown(() => void server.close());
     }
     zone.set('b.test', at('::1', '127.0.0.3', '127.0.0.4', '127.0.0.5', '127.0.0.2'));
-    // The delay between addresses is in real time, which the ticks of this test outrun.
-    if (mode === 'secured') await a.links.identify([b.node]);
     await linked();
     t.is((await a.links.resolve('b.test'))[0], '127.0.0.2');
   });
@@ -115,12 +120,11 @@ test('a certificate is verified against the name, not the address', async (t) =>
 });
 
 test('callers share one lookup, and stop waiting when it is overdue', async (t) => {
-  mock.timers.enable({ apis: ['setTimeout'] });
-  t.teardown(() => mock.timers.reset());
-  const { resolver, asked, logged } = resolverOf(new Map());
+  const clock = new FakeClock();
+  const { resolver, asked, logged } = resolverOf(new Map(), clock);
   const fails = () => t.throwsAsync(resolver.addresses('a.test'), { message: /no answer within 2 s/ });
   const waiting = [fails(), fails()];
-  mock.timers.tick(LOOKUP_TIMEOUT_MS);
+  clock.advance(LOOKUP_TIMEOUT_MS);
   await Promise.all(waiting);
   await fails();
   t.deepEqual([asked, logged], [['a.test'], ['dns lookup failed']]);
@@ -141,6 +145,7 @@ for (const command of ['/nonexistent', 'false']) {
     const logged: string[] = [];
     const system = new SystemLookup(
       (_, event) => void logged.push(event),
+      new FakeClock(),
       () => [command],
     );
     for (let time = 0; time < 2; time += 1) t.truthy((await system.lookup('localhost')).found?.length);

@@ -6,6 +6,7 @@
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
+import type { Clock } from '../../base/clock.ts';
 import { parseJson } from '../../base/json.ts';
 import { ticks } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
@@ -74,11 +75,11 @@ export class BillingExchange {
   #isSaved = true;
   #loggedGap: string | null = null;
 
-  constructor(host: () => Host, directory: string, log: Log) {
+  constructor(host: () => Host, directory: string, log: Log, clock: Clock) {
     this.#host = host;
     this.#file = join(directory, FILE_NAME);
     this.#log = log;
-    this.#throttledLog = throttled(log);
+    this.#throttledLog = throttled(log, { clock });
     this.#billing = new ClusterBilling(this.#read(), (node) => host().node.addressOf(node));
   }
 

@@ -1,6 +1,7 @@
 /** This node as a member of its cluster: its store, its links and, once it is configured, its core. */
 
 import { AssertionFailure, BUG_ADVICE, onAssertionFailure } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
 import { ticks } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
@@ -82,6 +83,7 @@ const TOO_MANY_LINES =
 const TOO_MANY_PERIODS = 'Lower `history`, or change the zone or anchor less often.';
 
 export interface ClusterNodeOptions {
+  readonly clock: Clock;
   readonly settings: Settings;
   readonly store: NodeStore;
   /** Whether the store is down to its disk reserve. */
@@ -107,8 +109,8 @@ export class ClusterNode {
   readonly admission: Admission;
   readonly bootstrap: Bootstrap;
   readonly cloneDetector: CloneDetector;
-  readonly reachability = new Reachability();
-  readonly clock: ClusterClock;
+  readonly reachability: Reachability;
+  readonly clusterClock: ClusterClock;
   readonly #options: ClusterNodeOptions;
   readonly #instance: Instance;
   readonly #repair: Repair;
@@ -137,7 +139,9 @@ export class ClusterNode {
 
   constructor(options: ClusterNodeOptions) {
     this.#options = options;
-    this.#peerLog = throttled(options.log);
+    const { clock } = options;
+    this.#peerLog = throttled(options.log, { clock });
+    this.reachability = new Reachability(clock);
     const { identity, incarnation } = options.store;
     this.#instance = { identity, incarnation, boot: options.boot };
     const clusterState = () => {
@@ -168,22 +172,22 @@ export class ClusterNode {
       requestPeer: (...request) => this.links.requestPeer(...request),
       log: this.#peerLog,
     });
-    this.clock = this.#createClock();
+    this.clusterClock = this.#createClusterClock();
     this.links = options.createLinks({
       up: (peer, hello) => {
         this.reachability.changed(peer);
         this.#redisAddresses.set(peer, redisAddressIn(hello.attributes));
-        this.clock.peersChanged();
+        this.clusterClock.peersChanged();
         this.#core?.linkUp(peer, hello, hello.initialAddress);
         this.cloneDetector.linkUp(hello);
       },
       down: (peer) => {
         this.reachability.changed(peer);
-        this.clock.peersChanged();
+        this.clusterClock.peersChanged();
         this.#core?.linkDown(peer);
       },
       receive: (from, messages, acks) => this.#core?.receive(from, messages, acks),
-      receiveClock: (from, message) => this.clock.receive(from, message),
+      receiveClock: (from, message) => this.clusterClock.receive(from, message),
       admit: (hello) => {
         this.#repair.greeted(hello.from);
         const rejection = this.admission.check(hello);
@@ -282,7 +286,7 @@ export class ClusterNode {
     this.#core?.tick();
     if (this.#connectedBy !== 0 && this.#core?.status.hasMajority) this.#connectedBy = 0;
     this.links.tick();
-    this.clock.tick();
+    this.clusterClock.tick();
     this.admission.claims.tick();
     this.#repair.tick();
   }
@@ -392,16 +396,16 @@ export class ClusterNode {
     }
   }
 
-  #createClock(): ClusterClock {
-    const { log } = this.#options;
+  #createClusterClock(): ClusterClock {
+    const { log, clock } = this.#options;
     // The tests of an application that embeds a node may mock Date. The machine's clock was set when their process started.
     const isDateMocked =
-      Date.now() < EARLIEST_WALL_CLOCK_MS &&
+      clock.wall() < EARLIEST_WALL_CLOCK_MS &&
       performance.timeOrigin >= EARLIEST_WALL_CLOCK_MS &&
       this.#options.timeShift !== undefined;
     return new ClusterClock({
-      wall: () => Math.floor(Date.now()),
-      monotonic: () => performance.now(),
+      wall: () => Math.floor(clock.wall()),
+      monotonic: () => clock.monotonic(),
       earliest: isDateMocked ? 0 : EARLIEST_WALL_CLOCK_MS,
       shift: this.#options.timeShift,
       self: () => this.id,
@@ -423,13 +427,13 @@ export class ClusterNode {
   }
 
   #join(membership: Membership): void {
-    const { settings, store, trace } = this.#options;
+    const { settings, store, trace, clock } = this.#options;
     const { self } = membership;
     const nodes = membersOf(membership).voters.map(({ name }) => name);
     const tracer = trace?.begin(self, membership.address, nodes, this.#instance.identity) ?? null;
     const tracing = tracer === null ? undefined : new TraceRecorder(tracer, self);
     this.#endTrace = () => tracer?.end();
-    const throttledLog = throttled(this.#options.log, { by: ['counter'] });
+    const throttledLog = throttled(this.#options.log, { by: ['counter'], clock });
     this.#connectedBy = null;
     this.#core = new CounterCore({
       membership,
@@ -439,9 +443,9 @@ export class ClusterNode {
       tracing,
       lastSequence: this.#lastSequence,
       random: Math.random,
-      clock: this.clock,
+      clock: this.clusterClock,
       schedule: nextTurn,
-      delay: (run) => setTimeout(run, GROUP_COMMIT_DELAY_MS),
+      delay: (run) => clock.setTimeout(run, GROUP_COMMIT_DELAY_MS),
       // Without fsync, delaying a write gains nothing.
       flushGroup: settings.durability === 'disk' ? GROUP_COMMIT_SIZE : Infinity,
       minority: settings.minority,
@@ -495,7 +499,7 @@ export class ClusterNode {
       this.#connectedBy = this.#core.status.age + ISOLATION_GRACE_TICKS;
   }
 
-  /** Updates the links and the clock after the membership has changed. */
+  /** Updates the links and the cluster clock after the membership has changed. */
   #entered(membership: Membership, isFirst: boolean): void {
     const { epoch } = membership.configuration;
     const { voters } = membersOf(membership);
@@ -503,7 +507,7 @@ export class ClusterNode {
     this.#membership = membership;
     const linkSettings = this.#settingsOf(membership);
     this.links.configure(linkSettings);
-    this.clock.peersChanged();
+    this.clusterClock.peersChanged();
     this.#redisAddresses.set(membership.self, redisAddressIn(linkSettings.attributes));
     if (!isNewEpoch) return;
     this.links.invite();

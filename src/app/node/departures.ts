@@ -3,7 +3,6 @@
  * any stopping node acknowledges, and needs a majority. So stopping nodes tell each other what they are still doing, and wait.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { MalformedError } from '../../base/bytes.ts';
 import { TICK_MS } from '../../base/limits.ts';
 import type { ApplicationMessage, NodeId } from '../../consensus/index.ts';
@@ -55,7 +54,7 @@ export class Departures {
    */
   async depart(backup: ContinuousBackup | null, servers: Servers): Promise<number> {
     const service = this.#service();
-    const deadline = pause(LAST_BACKUP_TIMEOUT_MS, undefined, { ref: false });
+    const deadline = service.clock.pause(LAST_BACKUP_TIMEOUT_MS, { ref: false });
     const isBackedUp = backup?.suspend() === true;
     this.#isStopping = true;
     this.#announce(REQUESTS | (isBackedUp ? SNAPSHOT : 0));
@@ -95,6 +94,6 @@ export class Departures {
     const isAwaited = (peer: NodeId) => ((this.#peers.get(peer) ?? 0) & work) !== 0;
     const isOver = deadline.then(() => true);
     while ([...this.#links.alive()].some(isAwaited))
-      if (await Promise.race([isOver, pause(TICK_MS, false)])) return;
+      if (await Promise.race([isOver, this.#service().clock.pause(TICK_MS)])) return;
   }
 }

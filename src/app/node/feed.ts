@@ -49,12 +49,16 @@ function obstacleOf(node: ServedNode, core: CounterCore): Unavailable | null {
   return staleness === null ? null : core.status.hasMajority ? unavailable(staleness) : isolated(staleness);
 }
 
-function read({ clock }: ServedNode, core: CounterCore, query: ChangesQuery): ReturnType<Feed['read']> {
+function read(
+  { clusterClock }: ServedNode,
+  core: CounterCore,
+  query: ChangesQuery,
+): ReturnType<Feed['read']> {
   const reply = core.changes.read(query);
   if (reply.type === 'purged') return reply;
   if (reply.type === 'failed') return unavailable(storeFailed(reply.error));
   if (reply.type === 'ahead') return unavailable(AHEAD);
-  const { now, isSynchronized } = clock;
+  const { now, isSynchronized } = clusterClock;
   const changes: ChangedCounter[] = [];
   for (const { counter: name, chosen } of reply.changes) {
     if (isShadowName(name)) continue;

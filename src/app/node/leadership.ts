@@ -1,6 +1,6 @@
 /** The operator's side of a handover: addresses instead of IDs, and a bound on the wait. See src/consensus/sync/placement.ts. */
 
-import { setTimeout as pause } from 'node:timers/promises';
+import type { Clock } from '../../base/clock.ts';
 import { HANDOVER_TIMEOUT_TICKS, TICK_MS } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { type Address, type MoveResult, membersOf } from '../../consensus/index.ts';
@@ -8,8 +8,8 @@ import type { ConfigFailure } from '../../service/api/service.ts';
 import type { CounterCore } from '../../service/counter-core.ts';
 
 /** A core that has failed or been replaced gets no more ticks, and would never call back. */
-function within<T>(fallback: T, begin: (done: (result: T) => void) => void): Promise<T> {
-  const timeout = pause(1.5 * TICK_MS * HANDOVER_TIMEOUT_TICKS, fallback, { ref: false });
+function within<T>(clock: Clock, fallback: T, begin: (done: (result: T) => void) => void): Promise<T> {
+  const timeout = clock.pause(1.5 * TICK_MS * HANDOVER_TIMEOUT_TICKS, { ref: false }).then(() => fallback);
   return Promise.race([new Promise<T>(begin), timeout]);
 }
 
@@ -24,12 +24,16 @@ export function leaderLog(log: Log): (leader: Address | null) => void {
 }
 
 /** Resolves once another node leads, or none can take over. */
-export function handOver(core: CounterCore): Promise<void> {
-  return within<void>(undefined, (done) => core.leadership.retire(done));
+export function handOver(core: CounterCore, clock: Clock): Promise<void> {
+  return within<void>(clock, undefined, (done) => core.leadership.retire(done));
 }
 
 /** See `NodeService.moveLeader`. */
-export async function moveLeader(core: CounterCore, address: Address | null): Promise<ConfigFailure | null> {
+export async function moveLeader(
+  core: CounterCore,
+  address: Address | null,
+  clock: Clock,
+): Promise<ConfigFailure | null> {
   const { voters } = membersOf(core.members.membership);
   // A member may have moved to the address of a dead one.
   const listed = voters.filter((voter) => voter.address === address);
@@ -39,7 +43,10 @@ export async function moveLeader(core: CounterCore, address: Address | null): Pr
     return { type: 'conflict', reason: `${address} is not a member; the members are ${members}` };
   }
   const name = address ?? 'the leader';
-  switch (await within<MoveResult>('timed out', (done) => core.leadership.move(target?.name ?? null, done))) {
+  const result = await within<MoveResult>(clock, 'timed out', (done) =>
+    core.leadership.move(target?.name ?? null, done),
+  );
+  switch (result) {
     case 'moved':
       return null;
     case 'unfit':

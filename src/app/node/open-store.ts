@@ -1,6 +1,6 @@
 /** Opens the node's store, and connects it to the log, the metrics and the backups. */
 
-import { setTimeout as pause } from 'node:timers/promises';
+import type { Clock } from '../../base/clock.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { throttled } from '../../base/observe/throttle.ts';
@@ -27,6 +27,7 @@ const SLOW_DISK_ADVICE =
   'Writes are waiting for this disk. Check whether it is failing or something else is writing to it. The node exits if a write takes 10 s.';
 
 interface StoreObservers {
+  readonly clock: Clock;
   readonly log: Log;
   readonly metrics: Metrics;
   readonly phases: Phases;
@@ -37,13 +38,13 @@ interface StoreObservers {
 export async function openStore(
   directory: string,
   settings: Settings,
-  { log, metrics, phases, backup }: StoreObservers,
+  { clock, log, metrics, phases, backup }: StoreObservers,
   isEmbedded: boolean,
 ) {
   // An embedded node has to be ready when it has started, and usually has no peers to copy from.
   const open = isEmbedded ? openLmdbStore : openOrRepair;
-  const deadline = performance.now() + LOCK_TIMEOUT_MS;
-  const throttledLog = throttled(log);
+  const deadline = clock.monotonic() + LOCK_TIMEOUT_MS;
+  const throttledLog = throttled(log, { clock });
   const wrote = (milliseconds: number, bytes: number) => {
     if (milliseconds > SLOW_FLUSH_MS) {
       const took = Math.round(milliseconds);
@@ -78,9 +79,9 @@ export async function openStore(
       await checkMemberExposure(settings, store);
       return { store, damaged: damaged.promise };
     } catch (error) {
-      if (!(error instanceof StoreInUseError) || performance.now() > deadline) throw error;
+      if (!(error instanceof StoreInUseError) || clock.monotonic() > deadline) throw error;
       if (attempt === 1) log('warn', 'waiting for another process to exit', { reason: explain(error) });
-      await pause(LOCK_RETRY_INTERVAL_MS);
+      await clock.pause(LOCK_RETRY_INTERVAL_MS);
     }
   }
 }

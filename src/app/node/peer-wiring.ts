@@ -30,9 +30,9 @@ export function createScriptCache(links: () => Links, metrics: Metrics, clock: C
   );
 }
 
-export function createExchanges(service: () => Service, directory: string, log: Log) {
+export function createExchanges(service: () => Service, directory: string, log: Log, clock: Clock) {
   return {
-    billing: new BillingExchange(service, directory, log),
+    billing: new BillingExchange(service, directory, log, clock),
     departures: new Departures(service),
     regions: new Regions(() => service().node.links),
   };
@@ -70,9 +70,9 @@ export function linkOptionsOf(
   return { machine: COUNTER_MACHINE, application, security, throttledLog, random: Math.random };
 }
 
-export function gaugesOf(service: () => Service): Gauges {
+export function gaugesOf(service: () => Service, clock: Clock): Gauges {
   return {
-    monotonic: () => performance.now(),
+    monotonic: () => clock.monotonic(),
     cpuTime() {
       const { user, system } = process.threadCpuUsage();
       return (user + system) / 1_000;

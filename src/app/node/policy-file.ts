@@ -2,9 +2,11 @@
  * The policy file across restarts. A node keeps a copy of the last one that it accepted, so that a start can reject the same
  * mistakes as a reload. The copy is only a safeguard: a node runs without it.
  */
+
 import { existsSync } from 'node:fs';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Clock } from '../../base/clock.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { type NodeStore, openVote } from '../../consensus/index.ts';
@@ -25,7 +27,7 @@ const UNREAD_ADVICE =
   'The node can compare its policy file only with those of the other nodes. If it has none, check that the file still bills your customers.';
 
 /** Parses both files, which needs the memory that the store takes later. Returns the function that puts one of them in effect. */
-export async function readPolicies(file: string | undefined, directory: string, log: Log) {
+export async function readPolicies(file: string | undefined, directory: string, log: Log, clock: Clock) {
   const copy = join(directory, 'last-policies.yaml');
   const given = file === undefined ? null : await loadPolicies(file);
   const last = await loadPolicies(copy, given).catch((error: unknown) => {
@@ -37,8 +39,7 @@ export async function readPolicies(file: string | undefined, directory: string, 
   /** @param mayFallBack Whether to start with the copy's policies unless the file is accepted at once, instead of waiting or failing. */
   return async (target: PolicyHolder, store: Pick<NodeStore, 'snapshot'>, mayFallBack: boolean) => {
     const disk = { namesUnder: storedNames.bind(null, store), save };
-    const deadline =
-      mayFallBack && given !== null ? AbortSignal.timeout(POLICIES_START_SEARCH_MS) : undefined;
+    const deadline = mayFallBack && given !== null ? clock.timeout(POLICIES_START_SEARCH_MS) : undefined;
     // A string says why the search didn't finish.
     const loss = await billingLoss(last?.policies ?? null, given?.policies ?? null, disk, deadline).catch(
       explain,

@@ -59,7 +59,7 @@ export class Scans {
     if (staleness !== null) return core.status.hasMajority ? unavailable(staleness) : isolated(staleness);
     return scanned(() => {
       const registers = core.local.counters.page(after, limit, prefix);
-      const { now, isSet } = this.#node.clock;
+      const { now, isSet } = this.#node.clusterClock;
       if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(stateIn(register.chosen))))
         return unavailable(NO_TIME);
       const values: [string, Value][] = [];
@@ -82,10 +82,10 @@ export class Scans {
   /** A local export needs no running core, and includes votes and sums that are not known to be committed. */
   export({ isLocal, selection }: ExportRequest, done: (result: Result<'export'>) => void): void {
     const { core } = this.#node;
-    const from = this.#node.clock.now;
+    const from = this.#node.clusterClock.now;
     const open = () =>
       this.#open((snapshot) => {
-        const { now, isSynchronized } = this.#node.clock;
+        const { now, isSynchronized } = this.#node.clusterClock;
         return {
           type: 'export',
           taken: { from: Math.min(from, now), to: now },

@@ -11,7 +11,7 @@ export interface ServedNode
     > {
   readonly repairReason?: ClusterNode['repairReason'];
   readonly links: Pick<ClusterNode['links'], 'requestPeer'>;
-  readonly clock: ClusterTime & ClockStatus;
+  readonly clusterClock: ClusterTime & ClockStatus;
   readonly bootstrap: Pick<ClusterNode['bootstrap'], 'configure' | 'inactiveReason'>;
   readonly admission: {
     readonly rejection: ClusterNode['admission']['rejection'];

@@ -1,5 +1,6 @@
 /** The statistics of a node's core and store. */
 
+import type { Clock } from '../../base/clock.ts';
 import { MAX_PENDING_SCAN } from '../../base/limits.ts';
 import type { NodeStore } from '../../consensus/index.ts';
 import type { NodeStats } from '../../service/api/service.ts';
@@ -27,17 +28,19 @@ type CountedStore = Pick<NodeStore, 'size' | 'entryCount' | 'allPending'>;
 
 export class StatsReader {
   readonly #store: CountedStore;
+  readonly #clock: Clock;
   readonly #maxKeys: number;
   #pending = 0;
   #pendingAt = -Infinity;
 
-  constructor(store: CountedStore, maxKeys: number) {
+  constructor(store: CountedStore, maxKeys: number, clock: Clock) {
+    this.#clock = clock;
     this.#store = store;
     this.#maxKeys = maxKeys;
   }
 
   read(core: CounterCore | null): NodeStats {
-    const now = performance.now();
+    const now = this.#clock.monotonic();
     if (now - this.#pendingAt >= STATS_MAX_AGE_MS) {
       this.#pendingAt = now;
       this.#pending = this.#store.allPending(null, MAX_PENDING_SCAN).length;

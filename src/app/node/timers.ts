@@ -2,6 +2,7 @@
 
 import { access as accessFile } from 'node:fs/promises';
 import { basename } from 'node:path';
+import type { Timer } from '../../base/clock.ts';
 import { BUSY_UTILIZATION, HISTORY_INTERVAL_MS, TICK_MS, TOP_INTERVAL_MS } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { recordingDelay } from '../../base/observe/timing.ts';
@@ -27,12 +28,13 @@ export function startTimers(
   servers: Servers,
   directory: string,
   { scrubber, diskScrubber }: ScrubbedStore,
-) {
+): Timer[] {
   const { service, metrics, gate, log } = parts;
+  const { clock } = service;
   const checkDisk = diskMonitor(log, directory, () => measureDisk(directory, metrics));
   void checkDisk();
   const conditions = conditionsOf(service, servers);
-  const tick = recordingDelay(metrics.loopDelays, TICK_MS, () => {
+  const tick = recordingDelay(metrics.loopDelays, TICK_MS, clock, () => {
     service.tick();
     servers.redis?.tick();
     gate.tick(conditions);
@@ -52,13 +54,13 @@ export function startTimers(
     }
   };
   return [
-    setInterval(scrub, SCRUB_INTERVAL_MS),
-    setInterval(tick, TICK_MS),
-    setInterval(() => servers.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS),
-    setInterval(checkDisk, DISK_CHECK_INTERVAL_MS),
-    setInterval(() => metrics.activity.rotate(), TOP_INTERVAL_MS),
-    setInterval(() => {
-      metrics.sample(Date.now());
+    clock.setInterval(scrub, SCRUB_INTERVAL_MS),
+    clock.setInterval(tick, TICK_MS),
+    clock.setInterval(() => servers.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS),
+    clock.setInterval(checkDisk, DISK_CHECK_INTERVAL_MS),
+    clock.setInterval(() => metrics.activity.rotate(), TOP_INTERVAL_MS),
+    clock.setInterval(() => {
+      metrics.sample(clock.wall());
       metrics.clusterHistory.share(service.node.links);
     }, HISTORY_INTERVAL_MS),
   ];

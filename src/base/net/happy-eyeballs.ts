@@ -2,7 +2,9 @@
  * Connects to whichever address of a host works first (RFC 8305, section 5). The `autoSelectFamily` option of node:net
  * abandons each address when it tries the next, and settles for one that fails the TLS handshake.
  */
+
 import { isIP, type Socket, type TcpNetConnectOpts } from 'node:net';
+import type { Clock } from '../clock.ts';
 import { PeerAuthError } from './peer-auth-error.ts';
 
 /** The head start of each address of a name over the next: the minimum that RFC 8305 recommends. */
@@ -12,6 +14,7 @@ const NEXT_ADDRESS_DELAY_MS = 100;
 export async function openFirst(
   addresses: readonly string[],
   signal: AbortSignal,
+  clock: Clock,
   open: (address: string, signal: AbortSignal) => Promise<Socket>,
 ): Promise<Socket> {
   const won = new AbortController();
@@ -26,12 +29,12 @@ export async function openFirst(
   for (const address of addresses) {
     if (won.signal.aborted) break;
     const next = Promise.withResolvers<unknown>();
-    const timer = setTimeout(next.resolve, NEXT_ADDRESS_DELAY_MS);
+    const timer = clock.setTimeout(() => next.resolve(null), NEXT_ADDRESS_DELAY_MS);
     const started = attempt(address);
     attempts.push(started);
     started.then(next.resolve, next.resolve);
     await next.promise;
-    clearTimeout(timer);
+    clock.clear(timer);
   }
   return Promise.any(attempts).catch(({ errors }: AggregateError) => {
     throw errors.find((error) => error instanceof PeerAuthError) ?? errors[0];

@@ -2,8 +2,10 @@
  * The IP addresses of the nodes that are listed by host name. Connections use the addresses that are already known while
  * a lookup refreshes them, so a slow or failing DNS server doesn't keep nodes apart (compare RFC 8767).
  */
+
 import { addAbortListener } from 'node:events';
 import { isIP } from 'node:net';
+import type { Clock, Timer } from '../clock.ts';
 import { LOOKUP_TIMEOUT_MS, MAX_NODES } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
@@ -34,11 +36,11 @@ class Name {
   /** Infinity while a lookup is in flight. */
   nextLookupAt = -Infinity;
   /** Runs until the lookup in flight is overdue. */
-  timer: NodeJS.Timeout | null = null;
+  timer: Timer | null = null;
   readonly waiting = new Set<() => void>();
 
-  release(): void {
-    if (this.timer !== null) clearTimeout(this.timer);
+  release(clock: Clock): void {
+    clock.clear(this.timer);
     this.timer = null;
     for (const resume of this.waiting) resume();
   }
@@ -47,13 +49,13 @@ class Name {
 export class Resolver {
   readonly #log: Log;
   readonly #system: Lookup;
-  readonly #clock: () => number;
+  readonly #clock: Clock;
   /** The least recently used name comes first. */
   readonly #names = new Map<string, Name>();
   #isClosed = false;
 
-  constructor(log: Log, system: Lookup = new SystemLookup(log), clock = () => performance.now()) {
-    this.#log = throttled(log, { by: ['host'], clock: { monotonic: clock } });
+  constructor(log: Log, clock: Clock, system: Lookup = new SystemLookup(log, clock)) {
+    this.#log = throttled(log, { by: ['host'], clock });
     this.#system = system;
     this.#clock = clock;
   }
@@ -111,13 +113,13 @@ export class Resolver {
   close(): void {
     this.#isClosed = true;
     this.#system.close();
-    for (const name of this.#names.values()) name.release();
+    for (const name of this.#names.values()) name.release(this.#clock);
   }
 
   /** Starts a lookup, unless one is in flight or has just completed. Null if closed, or if too many are in flight. */
   #lookUp(host: string): Name | null {
     const name = this.#isClosed ? null : this.#use(host);
-    if (name === null || this.#clock() < name.nextLookupAt) return name;
+    if (name === null || this.#clock.monotonic() < name.nextLookupAt) return name;
     name.nextLookupAt = Infinity;
     const overdue = () => {
       if (name.timer !== timer) return;
@@ -125,7 +127,7 @@ export class Resolver {
       else this.#failed(host, name, `no answer within ${LOOKUP_TIMEOUT_MS / 1_000} s`);
     };
     // If this process was paused, the answer may be waiting to be read.
-    const timer: NodeJS.Timeout = setTimeout(() => setImmediate(overdue), LOOKUP_TIMEOUT_MS);
+    const timer: Timer = this.#clock.setTimeout(() => setImmediate(overdue), LOOKUP_TIMEOUT_MS);
     name.timer = timer;
     void this.#system.lookup(host).then((result) => this.#isClosed || this.#completed(host, name, result));
     return name;
@@ -148,7 +150,7 @@ export class Resolver {
     name: Name,
     { found = [], code = 'ENOTFOUND', milliseconds = 0 }: LookupResult,
   ): void {
-    name.nextLookupAt = this.#clock() + MIN_LOOKUP_INTERVAL_MS;
+    name.nextLookupAt = this.#clock.monotonic() + MIN_LOOKUP_INTERVAL_MS;
     if (found.length === 0) {
       // The address of a container that is gone may soon belong to another one.
       if (code === 'ENOTFOUND') name.addresses = [];
@@ -167,13 +169,13 @@ export class Resolver {
       });
     else if (name.error !== null) this.#log('info', 'dns lookup recovered', { host });
     name.error = null;
-    name.release();
+    name.release(this.#clock);
   }
 
   #failed(host: string, name: Name, reason: string): void {
     name.error = reason;
     this.#log('warn', 'dns lookup failed', { host, reason, advice: ADVICE });
-    name.release();
+    name.release(this.#clock);
   }
 }
 

@@ -3,8 +3,10 @@
  * time, on the thread pool that all worker threads share and that flushes the journal. In the node's own process, two
  * unanswered lookups would therefore block all others, and one would block its exit.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { ADDRCONFIG, getDefaultResultOrder, type LookupAddress, lookup } from 'node:dns';
+import type { Clock } from '../clock.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { nodeCommand } from '../runtime/node-command.ts';
@@ -56,18 +58,20 @@ interface Helper {
 /** Starts a process on the first lookup, and another one only if all threads of the first are busy. */
 export class SystemLookup implements Lookup {
   readonly #log: Log;
+  readonly #clock: Clock;
   readonly #command: typeof nodeCommand;
   readonly #helpers = new Set<Helper>();
   #failedAt = -Infinity;
   #startingUntil = -Infinity;
 
-  constructor(log: Log, command = nodeCommand) {
+  constructor(log: Log, clock: Clock, command = nodeCommand) {
+    this.#clock = clock;
     this.#log = log;
     this.#command = command;
   }
 
   get isStarting(): boolean {
-    return performance.now() < this.#startingUntil;
+    return this.#clock.monotonic() < this.#startingUntil;
   }
 
   lookup(host: string): Promise<LookupResult> {
@@ -88,7 +92,7 @@ export class SystemLookup implements Lookup {
   }
 
   #start(): Helper | null {
-    if (performance.now() - this.#failedAt < LOOKUP_PROCESS_RETRY_MS) return null;
+    if (this.#clock.monotonic() - this.#failedAt < LOOKUP_PROCESS_RETRY_MS) return null;
     const [command, ...args] = this.#command();
     // libuv gives lookups only half of its threads. NODE_OPTIONS could load an agent or open a debugger port.
     const env = { ...process.env, UV_THREADPOOL_SIZE: `${2 * LOOKUPS_PER_PROCESS}`, NODE_OPTIONS: '' };
@@ -105,7 +109,7 @@ export class SystemLookup implements Lookup {
   #watch(child: ChildProcess): Helper {
     const helper: Helper = { child, pending: new Map() };
     let isReady = false;
-    this.#startingUntil = performance.now() + LOOKUP_PROCESS_START_MS;
+    this.#startingUntil = this.#clock.monotonic() + LOOKUP_PROCESS_START_MS;
     const ended = (reason: string) => {
       if (!this.#helpers.delete(helper)) return;
       if (!isReady) this.#failedToStart(reason);
@@ -126,7 +130,7 @@ export class SystemLookup implements Lookup {
   }
 
   #failedToStart(reason: string): void {
-    this.#failedAt = performance.now();
+    this.#failedAt = this.#clock.monotonic();
     this.#startingUntil = -Infinity;
     this.#log('warn', 'dns process failed', { reason, advice: START_ADVICE });
   }

@@ -1,15 +1,22 @@
-/** Measures where a node's time goes. Each clock is monotonic, and in milliseconds. */
+/** Measures where a node's time goes. */
+import type { Clock } from '../clock.ts';
 import type { Histogram } from './prometheus.ts';
 
 /** Times consecutive phases. */
 export class Phases {
   /** Whole milliseconds, as log fields: phase `replay` becomes `replayMs`. */
   readonly durations: Record<string, number> = {};
-  #since = performance.now();
+  readonly #clock: Clock;
+  #since: number;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#since = clock.monotonic();
+  }
 
   /** Attributes the time since the previous call to `phase`. */
   readonly end = (phase: string): void => {
-    const now = performance.now();
+    const now = this.#clock.monotonic();
     this.durations[`${phase}Ms`] = Math.round(now - this.#since);
     this.#since = now;
   };
@@ -22,12 +29,12 @@ export class Phases {
 export function recordingDelay(
   delays: Histogram,
   intervalMs: number,
+  clock: Pick<Clock, 'monotonic'>,
   callback: () => void,
-  clock = () => performance.now(),
 ): () => void {
-  let previous = clock();
+  let previous = clock.monotonic();
   return () => {
-    const now = clock();
+    const now = clock.monotonic();
     delays.add(Math.max(0, now - previous - intervalMs) / 1_000);
     previous = now;
     callback();

@@ -1,5 +1,6 @@
 import { readFile, stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { type Clock, SYSTEM_CLOCK, type Timer } from '../clock.ts';
 import { explain } from '../observe/explain.ts';
 import { decodeText, ENCODING_ADVICE } from './text.ts';
 
@@ -11,10 +12,12 @@ import { decodeText, ENCODING_ADVICE } from './text.ts';
 export abstract class FileReloader<Contents> {
   /** The contents in effect. Null makes the next reload apply the files even if they have not changed. */
   protected applied: Contents | null;
+  protected readonly clock: Clock;
   #failure: string | null = null;
-  #timer: NodeJS.Timeout | null = null;
+  #timer: Timer | null = null;
 
-  protected constructor(applied: Contents) {
+  protected constructor(applied: Contents, clock: Clock = SYSTEM_CLOCK) {
+    this.clock = clock;
     this.applied = applied;
   }
 
@@ -47,11 +50,13 @@ export abstract class FileReloader<Contents> {
 
   /** Reloads every `intervalMs` until `close`. The timer doesn't keep the process alive. */
   protected poll(intervalMs: number): void {
-    this.#timer = setTimeout(() => this.reload().then(() => this.#timer?.refresh()), intervalMs).unref();
+    this.#timer = this.clock
+      .setTimeout(() => this.reload().then(() => this.#timer?.refresh()), intervalMs)
+      .unref();
   }
 
   close(): void {
-    clearTimeout(this.#timer ?? undefined);
+    this.clock.clear(this.#timer);
     this.#timer = null;
   }
 }

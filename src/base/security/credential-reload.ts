@@ -1,4 +1,5 @@
 /** Validates a node's credentials at startup, and reloads them when their files change. */
+import type { Clock } from '../clock.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import { FileReloader } from '../runtime/file-reloader.ts';
@@ -20,6 +21,7 @@ const EXPIRY_WARNING_FRACTION = 0.2;
 const CREDENTIALS_WARNING_INTERVAL_MS = 86_400_000;
 
 export interface CredentialReloaderOptions extends SecurityOptions {
+  readonly clock: Clock;
   readonly files: CredentialFiles;
   readonly log: Log;
 }
@@ -40,11 +42,12 @@ export class CredentialReloader extends FileReloader<LoadedFiles> {
   readonly #throttledLog: Log;
 
   private constructor(options: CredentialReloaderOptions, contents: LoadedFiles, credentials: Credentials) {
-    super(contents);
+    super(contents, options.clock);
     this.#options = options;
     this.#throttledLog = throttled(options.log, {
       intervalMs: CREDENTIALS_WARNING_INTERVAL_MS,
       by: ['reason', 'file', 'until'],
+      clock: options.clock,
     });
     this.security = new Security(credentials, options);
     this.#warnIfExpiring();
@@ -52,13 +55,13 @@ export class CredentialReloader extends FileReloader<LoadedFiles> {
 
   /** Rejects with an error for the operator if a file is missing or invalid. */
   static async start(options: CredentialReloaderOptions): Promise<CredentialReloader> {
-    const { files } = options;
+    const { files, clock } = options;
     if (files.tlsCa !== undefined && files.tlsCert === undefined)
       throw new Error(
         '--tls-ca requires --tls-cert and --tls-key: the other nodes need a certificate to verify',
       );
     const contents = await readCredentials(files);
-    const reloader = new CredentialReloader(options, contents, await validated(contents, null));
+    const reloader = new CredentialReloader(options, contents, await validated(contents, null, clock));
     if (reloader.security.isEnabled && options.acceptsUnsecured)
       options.log('warn', 'unsecured connections allowed', {
         advice: 'Restart without --unsecured once all nodes have TLS or the secret.',
@@ -77,7 +80,7 @@ export class CredentialReloader extends FileReloader<LoadedFiles> {
   }
 
   protected async apply(contents: LoadedFiles): Promise<void> {
-    const credentials = await validated(contents, this.peers.host());
+    const credentials = await validated(contents, this.peers.host(), this.clock);
     await this.#assertPeersStillConnect(credentials);
     this.security.credentials = credentials;
     this.#options.log('info', 'credentials reloaded', {});
@@ -102,9 +105,9 @@ export class CredentialReloader extends FileReloader<LoadedFiles> {
     if (JSON.stringify(tls.pem) === JSON.stringify(current.tls.pem)) return;
     // A secret changes on all nodes at once, so it can't be tested against the peers.
     const candidate = { ...next, tls, secret: current.secret };
-    const { resolver } = this.security;
-    const before = await this.peers.accepting(new Security(current, { resolver }));
-    const after = await this.peers.accepting(new Security(candidate, { resolver }));
+    const { resolver, clock } = this.security;
+    const before = await this.peers.accepting(new Security(current, { resolver, clock }));
+    const after = await this.peers.accepting(new Security(candidate, { resolver, clock }));
     const lost = before.filter((peer) => !after.includes(peer));
     if (lost.length > 0) {
       const advice = 'add a new CA to --tls-ca on every node first, and remove the old CA last';
@@ -112,7 +115,7 @@ export class CredentialReloader extends FileReloader<LoadedFiles> {
     }
     // Without --tls-ca and a secret, peers verify this node against the CAs that Node.js trusts.
     if (tls.pem.ca !== undefined || current.secret !== null || before.length === 0) return;
-    const failure = await handshakeFailure(tls, clientContext({}), null);
+    const failure = await handshakeFailure(tls, clientContext({}), null, clock);
     if (failure !== null) throw new Error(`the certificate in ${this.#options.files.tlsCert} ${failure}`);
   }
 
@@ -120,7 +123,7 @@ export class CredentialReloader extends FileReloader<LoadedFiles> {
     for (const { file, certificate } of this.security.credentials.certificates) {
       const [from, until] = [certificate.validFromDate, certificate.validToDate];
       const isSoon =
-        until.getTime() - Date.now() < EXPIRY_WARNING_FRACTION * (until.getTime() - from.getTime());
+        until.getTime() - this.clock.wall() < EXPIRY_WARNING_FRACTION * (until.getTime() - from.getTime());
       if (!isSoon) continue;
       const advice =
         'Nodes and clients will reject it once it expires. Replace the file; no restart is needed. ' +
@@ -131,14 +134,14 @@ export class CredentialReloader extends FileReloader<LoadedFiles> {
 }
 
 /** Parses the files and verifies the certificate as a peer with the same files would. Rejects with the reason. */
-async function validated(contents: LoadedFiles, host: string | null): Promise<Credentials> {
+async function validated(contents: LoadedFiles, host: string | null, clock: Clock): Promise<Credentials> {
   const credentials = checkCredentials(contents);
   const { tls, secret } = credentials;
   if (tls === null || contents.tlsCert === null) return credentials;
   // Without --tls-ca, the CA is known only to the clients. Trusting the chain itself still checks dates and usage.
   const client = tls.pem.ca === undefined ? clientContext({ ca: contents.tlsCert.text }) : tls.context;
   const peersCheckHost = tls.pem.ca !== undefined || secret === null;
-  const failure = await handshakeFailure(tls, client, peersCheckHost ? host : null);
+  const failure = await handshakeFailure(tls, client, peersCheckHost ? host : null, clock);
   if (failure !== null) throw new Error(`the certificate in ${contents.tlsCert.file} ${failure}`);
   return credentials;
 }

@@ -1,4 +1,5 @@
 /** The server side of TLS, and an in-memory handshake that checks a certificate the way peers and clients will. */
+
 import { once } from 'node:events';
 import { duplexPair } from 'node:stream';
 import {
@@ -10,6 +11,7 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls';
+import type { Clock } from '../clock.ts';
 
 /** The time to connect to a node for an HTTP request, including TLS and the challenge-response. */
 export const SECURE_CONNECT_TIMEOUT_MS = 5_000;
@@ -61,10 +63,11 @@ export async function handshakeFailure(
   tls: Tls,
   client: SecureContext,
   host: string | null,
+  clock: Clock,
 ): Promise<string | null> {
   const [near, far] = duplexPair();
   const server = tlsServer(tls);
-  const signal = AbortSignal.timeout(SECURE_CONNECT_TIMEOUT_MS);
+  const signal = clock.timeout(SECURE_CONNECT_TIMEOUT_MS);
   const socket = connect({
     socket: near,
     secureContext: client,

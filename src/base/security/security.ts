@@ -1,9 +1,11 @@
 /** Peer authentication: by certificate, by shared secret, by both, or none. */
+
 import { once } from 'node:events';
 import { Agent, type ClientRequestArgs } from 'node:http';
 import { isIP, Socket, type TcpNetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls, TLSSocket } from 'node:tls';
+import { type Clock, SYSTEM_CLOCK } from '../clock.ts';
 import { openFirst, pinned } from '../net/happy-eyeballs.ts';
 import { PeerAuthError } from '../net/peer-auth-error.ts';
 import type { Resolver } from '../net/resolver.ts';
@@ -15,6 +17,7 @@ import { type Credentials, NO_CREDENTIALS } from './credentials.ts';
 import { SECURE_CONNECT_TIMEOUT_MS } from './handshake.ts';
 
 export interface SecurityOptions {
+  readonly clock?: Clock;
   /** Also accepts connections without TLS, and nodes without a certificate or the secret. */
   readonly acceptsUnsecured?: boolean;
   /** Limits `acceptsUnsecured`: a node still needs either a certificate or the secret. */
@@ -43,6 +46,7 @@ const REJECTION_ADVICE =
 export class Security {
   /** Replacing them affects only new connections. */
   credentials: Credentials;
+  readonly clock: Clock;
   readonly acceptsUnsecured: boolean;
   readonly resolver: Resolver | undefined;
   readonly #requiresPeerAuth: boolean;
@@ -51,13 +55,20 @@ export class Security {
 
   constructor(
     credentials: Credentials,
-    { acceptsUnsecured = false, requiresPeerAuth = false, log = () => {}, resolver }: SecurityOptions = {},
+    {
+      clock = SYSTEM_CLOCK,
+      acceptsUnsecured = false,
+      requiresPeerAuth = false,
+      log = () => {},
+      resolver,
+    }: SecurityOptions = {},
   ) {
     this.credentials = credentials;
+    this.clock = clock;
     this.resolver = resolver;
     this.acceptsUnsecured = acceptsUnsecured;
     this.#requiresPeerAuth = requiresPeerAuth;
-    this.#log = throttled(log, { by: ['reason'] });
+    this.#log = throttled(log, { by: ['reason'], clock });
   }
 
   get isEnabled(): boolean {
@@ -70,7 +81,7 @@ export class Security {
     const { host = 'localhost' } = to;
     if (resolver === undefined || isIP(host) !== 0) return this.#negotiate(to, options);
     const addresses = await resolver.addresses(host, options.signal, options.mayGuess);
-    return openFirst(addresses, options.signal, async (address, signal) => {
+    return openFirst(addresses, options.signal, this.clock, async (address, signal) => {
       const socket = await this.#negotiate(pinned(to, address), { ...options, signal });
       resolver.promote(host, address);
       return socket;
@@ -166,17 +177,17 @@ class NodeAgent extends Agent {
     options: ClientRequestArgs,
     done?: (error: Error | null, stream: Duplex) => void,
   ): Duplex | null | undefined {
-    const { isEnabled, resolver } = this.#security;
+    const { isEnabled, resolver, clock } = this.#security;
     const to = { host: options.host ?? 'localhost', port: Number(options.port), noDelay: true };
     if (!isEnabled && (resolver === undefined || isIP(to.host) !== 0))
       return super.createConnection(options, done)?.once('connect', this.#connected);
     const attempt = new AbortController();
-    const timer = setTimeout(() => attempt.abort(), SECURE_CONNECT_TIMEOUT_MS);
+    const timer = clock.setTimeout(() => attempt.abort(), SECURE_CONNECT_TIMEOUT_MS);
     this.#connecting.add(attempt);
     const opened = this.#security
       .open(to, { signal: attempt.signal, connected: this.#connected })
       .finally(() => {
-        clearTimeout(timer);
+        clock.clear(timer);
         this.#connecting.delete(attempt);
       });
     opened.then(

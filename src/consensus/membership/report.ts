@@ -1,5 +1,6 @@
 /** A node's report on its cluster: the members, which of them are reachable, and the progress of a change. */
 
+import type { Clock } from '../../base/clock.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Links } from '../transport/links.ts';
@@ -9,12 +10,18 @@ import { RESTORING, SEE_RECOVERY } from './results.ts';
 
 /** Tracks when each node last became reachable or unreachable. */
 export class Reachability {
-  readonly #startedAt = new Date();
+  readonly #clock: Clock;
+  readonly #startedAt: Date;
   readonly #since = new Map<NodeId, Date>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#startedAt = new Date(clock.wall());
+  }
 
   /** Call this when the link to `node` comes up or goes down. */
   changed(node: NodeId): void {
-    this.#since.set(node, new Date());
+    this.#since.set(node, new Date(this.#clock.wall()));
   }
 
   since(node: NodeId): Date {
