@@ -1,5 +1,6 @@
 import { mock } from 'node:test';
 import test from 'ava';
+import { SYSTEM_CLOCK } from '../../clients/js/src/clock.ts';
 import { Keys } from '../../clients/js/src/keys.ts';
 import { Mismatch, NotCounted, OutOfBounds, Quorate, Unknown } from '../../clients/js/src/quorate.ts';
 import { ask } from '../protocols/http/harness.ts';
@@ -170,7 +171,7 @@ test('a write to a counter that is too large for keys throws NotCounted', async 
 test('a sequence switches to a new UUID after 20 minutes, or when the clock is set back', (t) => {
   mock.timers.enable({ apis: ['Date'], now: 10 * HOUR });
   t.teardown(() => mock.timers.reset());
-  const keys = new Keys();
+  const keys = new Keys(SYSTEM_CLOCK);
   const idAt = (time: number) => {
     mock.timers.setTime(time);
     const key = keys.acquire('c');

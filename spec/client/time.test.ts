@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { AdaptiveTimeout } from '../../clients/js/src/adaptive-timeout.ts';
+import { SYSTEM_CLOCK, sleep as sleepOn } from '../../clients/js/src/clock.ts';
 import type { Item } from '../../clients/js/src/exchange.ts';
 import {
   BACKLOG_MARGIN_MS,
@@ -26,7 +27,6 @@ import {
   TIMEOUT_MS,
   WATCH_IDLE_TIMEOUT_MS,
 } from '../../clients/js/src/limits.ts';
-import { sleep } from '../../clients/js/src/nodes.ts';
 import {
   HoldEnded,
   type HoldRef,
@@ -51,14 +51,11 @@ import {
   silent,
 } from './scripted.ts';
 
+const sleep = (ms: number) => sleepOn(SYSTEM_CLOCK, ms);
 let now = 0;
 mock.timers.enable({ apis: ['setTimeout'] });
 // `mock.method` would keep a stack trace for each call, which adds up to gigabytes.
 performance.now = () => now;
-test.after.always(() => {
-  mock.reset();
-  Reflect.deleteProperty(performance, 'now');
-});
 
 /** Advances the clock until the promise settles. */
 async function later<T>(promise: Promise<T>): Promise<T> {
@@ -197,6 +194,7 @@ test('a write that was never sent throws NotCounted', async (t) => {
 
 test('a call that times out before the request is sent is left out of the sum', async (t) => {
   const write = new Write(
+    SYSTEM_CLOCK,
     { name: 'a', method: 'POST', path: '/', headers: {}, key: null, mayRepeat: false },
     20,
   );
@@ -212,6 +210,7 @@ for (const end of ['succeeded', 'failed'] as const)
   test(`a call that times out frees its place only once, even after its request has ${end}`, async (t) => {
     const pending = { calls: 0, succeededAt: 0 };
     const write = new Write(
+      SYSTEM_CLOCK,
       { name: 'a', method: 'POST', path: '/', headers: {}, key: null, mayRepeat: false },
       20,
       pending,
@@ -1742,7 +1741,7 @@ for (const [title, farthest, pings, ms] of [
 ] as const)
   test(`across regions, ${title}`, async (t) => {
     const results: number[] = [...pings];
-    const timeout = new AdaptiveTimeout({
+    const timeout = new AdaptiveTimeout(SYSTEM_CLOCK, {
       farthestMs: () => farthest,
       extraMs: async () => results.shift() ?? 10 * farthest,
     });
@@ -1802,7 +1801,7 @@ test('waiting for a void does not make the next hold time out, and leave another
 test('holds that may never have been placed neither displace nor delay one that was', async (t) => {
   const voided: string[] = [];
   const holds = { void: async ({ id }: HoldRef) => void voided.push(id) };
-  const settlements = new Settlements(holds as never, undefined as never, 500);
+  const settlements = new Settlements(SYSTEM_CLOCK, holds as never, undefined as never, 500);
   for (let id = 0; id <= MAX_SETTLEMENTS; id += 1)
     settlements.release({ name: 'a', id: `${id}` }, 'in doubt');
   settlements.release({ name: 'a', id: 'live' }, 'placed');

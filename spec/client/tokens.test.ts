@@ -1,4 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
+import { SYSTEM_CLOCK } from '../../clients/js/src/clock.ts';
 import { Node } from '../../clients/js/src/node.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../clients/js/src/quorate.ts';
 import { Authenticator } from '../../src/service/auth/authenticator.ts';
@@ -90,7 +91,9 @@ test('a write is known not to be applied if no connection was made or the certif
     [{ code: 'ECONNRESET' }, true],
   ] as const;
   for (const [cause, isSent] of cases) {
-    const node = new Node('https://a', {}, () => Promise.reject(new TypeError('fetch failed', { cause })));
+    const node = new Node(SYSTEM_CLOCK, 'https://a', {}, () =>
+      Promise.reject(new TypeError('fetch failed', { cause })),
+    );
     const attempt = {
       node,
       timeoutMs: 1_000,

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
+import { SYSTEM_CLOCK } from '../../clients/js/src/clock.ts';
 import { Nodes } from '../../clients/js/src/nodes.ts';
 import { NotCounted, OutOfBounds, Quorate } from '../../clients/js/src/quorate.ts';
 import { freePorts } from '../../testbed/cluster/processes.ts';
@@ -201,7 +202,7 @@ test('writes beyond the pending limit are rejected', async (t) => {
 
 test('a request to a closed port is reported as not sent', async (t) => {
   const [port] = await freePorts(1);
-  const nodes = new Nodes([`http://127.0.0.1:${port}`], 5_000, fetch);
+  const nodes = new Nodes(SYSTEM_CLOCK, [`http://127.0.0.1:${port}`], 5_000, fetch);
   for await (const attempt of nodes.attempts('seats', performance.now() + 60_000)) {
     const reply = await nodes.request(attempt, {
       method: 'POST',

@@ -48,6 +48,7 @@ export function declarationsOf(root: string): Declarations {
       '--declaration',
       '--emitDeclarationOnly',
       '--removeComments',
+      '--stripInternal',
       '--noCheck',
       '--rootDir',
       '.',

@@ -9,11 +9,12 @@ import {
   queryOf,
   show,
 } from './arguments.ts';
+import { sleep } from './clock.ts';
 import { QuorateError } from './errors.ts';
 import { serializable } from './json.ts';
 import { MAX_BACKOFF_MS } from './limits.ts';
 import type { Attempt, Node } from './node.ts';
-import { type Nodes, sleep } from './nodes.ts';
+import type { Nodes } from './nodes.ts';
 import type { Counter, Stock } from './reads.ts';
 import { integerIn, isFinal, noReply, parseObject, Reply } from './reply.ts';
 import { causeOf } from './runtime.ts';
@@ -128,14 +129,14 @@ export async function* followChanges(
     const error = new QuorateError(reply.code, reply.reason);
     if (isFinal(reply.status) && reply.status !== 429) throw error;
     onRetry?.(error);
-    await sleep(MAX_BACKOFF_MS, signal);
+    await sleep(nodes.clock, MAX_BACKOFF_MS, signal);
   }
 }
 
 /** Tries the nodes until one has a page. Otherwise, returns the most telling failure. */
 async function requestPage(nodes: Nodes, timeoutMs: number, options: ChangesOptions): Promise<Reply> {
   const { prefix = '', wait = 0, signal } = options;
-  const waitsUntil = performance.now() + wait;
+  const waitsUntil = nodes.clock.monotonic() + wait;
   const path = pathOf(options);
   let failure = noReply(`no node responded within ${timeoutMs} ms`, false);
   const tried = new Set<Node>();
@@ -144,7 +145,7 @@ async function requestPage(nodes: Nodes, timeoutMs: number, options: ChangesOpti
     // A node that has just restarted knows fewer deletions than the others, so each gets one chance.
     if (failure.code === CURSOR_EXPIRED && tried.has(attempt.node)) break;
     tried.add(attempt.node);
-    const waitMs = Math.max(0, Math.ceil(waitsUntil - performance.now()));
+    const waitMs = Math.max(0, Math.ceil(waitsUntil - nodes.clock.monotonic()));
     const reply = await request(attempt, waitMs === 0 ? path : `${path}&wait=${waitMs}ms`, waitMs, signal);
     if (reply.status === 200 || (isFinal(reply.status) && reply.code !== CURSOR_EXPIRED)) return reply;
     if (failure.code !== CURSOR_EXPIRED && (reply.status !== 0 || failure.status === 0)) failure = reply;
@@ -173,8 +174,8 @@ async function request(attempt: Attempt, path: string, waitMs: number, caller?: 
   const { node } = attempt;
   const controller = new AbortController();
   const end = () => controller.abort();
-  const leftMs = attempt.deadline - performance.now();
-  const timer = setTimeout(end, Math.min(leftMs, waitMs + ATTEMPTS_PER_PAGE * attempt.timeoutMs));
+  const leftMs = attempt.deadline - node.clock.monotonic();
+  const timer = node.clock.setTimeout(end, Math.min(leftMs, waitMs + ATTEMPTS_PER_PAGE * attempt.timeoutMs));
   caller?.addEventListener('abort', end);
   try {
     const headers = { Accept: 'application/json' };
@@ -185,7 +186,7 @@ async function request(attempt: Attempt, path: string, waitMs: number, caller?: 
     const cause = controller.signal.aborted ? 'it did not respond in time' : causeOf(error);
     return noReply(`${node.url} failed: ${cause}`, true);
   } finally {
-    clearTimeout(timer);
+    node.clock.clear(timer);
     caller?.removeEventListener('abort', end);
   }
 }

@@ -1,7 +1,6 @@
 /** Decides whether a request that is charged on success is billed, at the moment when its status is sent. */
 import { ABANDONED_MS } from './limits.ts';
-import type { Settlements } from './settlements.ts';
-import type { Job } from './with-holds.ts';
+import type { Job, JobContext } from './with-holds.ts';
 
 /** Commits or voids a request's hold. Only the first call has an effect. Never rejects. */
 export type Settle = (status: number) => Promise<void>;
@@ -123,20 +122,20 @@ export class ResponseWatch {
    * After a hang-up, a handler may succeed without ever beginning a response, and node:http may emit no event. So that is polled
    * for, and the status that the handler has set by then counts.
    */
-  pollForHangUp({ abandonable }: Settlements): void {
+  pollForHangUp({ clock, settlements: { abandonable } }: JobContext): void {
     if (this.#hasSettled) return;
     const response = this.#response;
     const socket = response.req.socket ?? response.socket;
     const isGone = () => socket === null || socket.destroyed === true;
     const settleIfGone = () => isGone() && this.settle(statusOf(response));
     let wasGone = false;
-    const timer = setInterval(() => {
+    const timer = clock.setInterval(() => {
       if (wasGone) settleIfGone();
       wasGone = isGone();
     }, ABANDONED_MS);
     abandonable.add(settleIfGone);
     this.#stopPolling = () => {
-      clearInterval(timer);
+      clock.clear(timer);
       abandonable.delete(settleIfGone);
     };
   }

@@ -1,17 +1,23 @@
 /**
  * Congestion control. A node can't shed a flood for free, and finishes even the attempts that have timed out. So in an overload,
- * the excess waits in the client, where it is never in doubt. Times are on the `performance.now()` clock.
+ * the excess waits in the client, where it is never in doubt. Times are on the monotonic clock.
  */
+import type { Clock } from './clock.ts';
 import { CONCURRENCY_BATCH_SHARE, CONCURRENCY_PER_REPLY, CONGESTION, MIN_CONCURRENCY } from './limits.ts';
 
 /** Detects that the cluster is overloaded. A node must say so, because a slow disk or link causes timeouts at any load. */
 export class Congestion {
+  readonly #clock: Clock;
   #until = 0;
   /** A moving average. */
   #failedShare = 0;
 
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
   get isActive(): boolean {
-    return performance.now() < this.#until;
+    return this.#clock.monotonic() < this.#until;
   }
 
   served(): void {
@@ -22,7 +28,7 @@ export class Congestion {
   failed(isShed: boolean): boolean {
     this.#failedShare += (1 - this.#failedShare) / CONGESTION.attempts;
     if (this.#failedShare < (this.isActive ? CONGESTION.lastingShare : CONGESTION.initialShare)) return false;
-    if (isShed) this.#until = performance.now() + CONGESTION.ms;
+    if (isShed) this.#until = this.#clock.monotonic() + CONGESTION.ms;
     return this.isActive;
   }
 }

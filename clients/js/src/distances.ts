@@ -1,4 +1,5 @@
 /** For a cluster that spans regions: which nodes are near this client, and how much longer its attempts may take. */
+import type { Clock } from './clock.ts';
 import { whenTimedOut } from './exchange.ts';
 import {
   ATTEMPT_ROUND_TRIPS,
@@ -16,6 +17,7 @@ export class Distances {
   /** The orders in which to try the nodes: each rotation of the near ones, followed by the others, nearest first. */
   orders: readonly (readonly Node[])[] = [];
   far: readonly Node[] = [];
+  readonly #clock: Clock;
   readonly #nodes: readonly Node[];
   /** The latest round trips from this client. Only the lowest counts, because others may include a handshake or a pause. */
   readonly #roundTrips = new Map<Node, readonly number[]>();
@@ -26,7 +28,8 @@ export class Distances {
   #dueAt: number | null = null;
   #intervalMs = MIN_SURVEY_INTERVAL_MS;
 
-  constructor(nodes: readonly Node[]) {
+  constructor(clock: Clock, nodes: readonly Node[]) {
+    this.#clock = clock;
     this.#nodes = nodes;
     this.#update();
   }
@@ -43,7 +46,7 @@ export class Distances {
 
   /** Resolves with how much longer an attempt at `node` may take. Only a node that is responsive can be waiting for its peers. */
   async onTimeout(node: Node): Promise<number> {
-    const [now, farthestMs] = [performance.now(), this.#farthestMs];
+    const [now, farthestMs] = [this.#clock.monotonic(), this.#farthestMs];
     // Otherwise, a new client whose attempts all take too long would never find out why.
     if (this.#nodes.every((one) => one.farthestMs === null)) this.#survey(now);
     if (farthestMs === 0) return 0;
@@ -79,9 +82,9 @@ export class Distances {
 
   /** A node that fails keeps its distance. Its cooldown makes calls avoid it, and ends sooner than the next survey. */
   async #measure(node: Node): Promise<void> {
-    const start = performance.now();
+    const start = this.#clock.monotonic();
     if (await ping(node, SURVEY_TIMEOUT_MS)) {
-      const samples = [...(this.#roundTrips.get(node) ?? []), performance.now() - start];
+      const samples = [...(this.#roundTrips.get(node) ?? []), this.#clock.monotonic() - start];
       this.#roundTrips.set(node, samples.slice(-ROUND_TRIP_SAMPLES));
     } else node.farthestMs = null;
     this.#update();
@@ -103,7 +106,7 @@ export class Distances {
 /** Resolves with whether the node says in time that it is ready. */
 function ping(node: Node, timeoutMs: number): Promise<boolean> {
   return new Promise((resolve) => {
-    const cancel = whenTimedOut(timeoutMs, Infinity, () => {
+    const cancel = whenTimedOut(node.clock, timeoutMs, Infinity, () => {
       resolve(false);
       abort();
     });

@@ -1,4 +1,5 @@
 /** One HTTP request, which carries either one attempt or a batch of them. Each attempt has its own timeout and reply. */
+import type { Clock, Timer } from './clock.ts';
 import { ATTEMPT_SLICES, GRACE_MS, MAX_EVENT_LENGTH, SMALL_BATCH } from './limits.ts';
 import {
   codeOf,
@@ -35,7 +36,7 @@ export interface Item {
   readonly attempt: { readonly sentAt?: number | undefined; isShed?: boolean; isLimited?: boolean };
   readonly request: Request;
   readonly timeoutMs: number;
-  /** When the whole call times out, on the `performance.now()` clock. */
+  /** When the whole call times out, on the monotonic clock. */
   readonly deadline: number;
   readonly sender: Sender;
   readonly resolve: (reply: Reply) => void;
@@ -43,6 +44,7 @@ export interface Item {
 
 /** The node, as an exchange sees it. */
 export interface Destination {
+  readonly clock: Clock;
   readonly url: string;
   /** Sent with each request. */
   readonly headers: Request['headers'];
@@ -77,13 +79,14 @@ function fieldsOf({ method, path, body, key, sequence, headers }: Request): obje
 export class Exchange implements Receiver {
   /** How many attempts have neither a reply nor timed out. */
   load: number;
+  readonly #clock: Clock;
   readonly #node: Destination;
   /** By their index in the batch. An attempt that has its reply is null. */
   readonly #items: (Item | null)[];
   #waiting: number;
-  readonly #start = performance.now();
+  readonly #start: number;
   #abort = () => {};
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #timer: Timer | undefined;
   /** By index, for the attempts that have outlasted `#timer`. */
   readonly #cancels: (() => void)[] = [];
   /** By index, whether an attempt has timed out but keeps waiting. */
@@ -97,6 +100,8 @@ export class Exchange implements Receiver {
   #text = '';
 
   constructor(node: Destination, items: readonly Item[]) {
+    this.#clock = node.clock;
+    this.#start = node.clock.monotonic();
     this.#node = node;
     this.#items = [...items];
     this.load = items.length;
@@ -107,7 +112,7 @@ export class Exchange implements Receiver {
     const items = this.#items as Item[];
     // Nearly all attempts end within their first slice, so they share its timer.
     const sliceMs = Math.min(...items.map(({ timeoutMs }) => timeoutMs)) / ATTEMPT_SLICES;
-    this.#timer = setTimeout(() => this.#startTimers(sliceMs), sliceMs);
+    this.#timer = this.#clock.setTimeout(() => this.#startTimers(sliceMs), sliceMs);
     try {
       this.#abort = this.#node.transport.send(this.#requestOf(items), this);
     } catch (error) {
@@ -200,7 +205,7 @@ export class Exchange implements Receiver {
     this.#items[index] = null;
     this.#cancels[index]?.();
     this.#waiting -= 1;
-    if (this.#waiting === 0) clearTimeout(this.#timer);
+    if (this.#waiting === 0) this.#clock.clear(this.#timer);
     if (this.#waiting === 0 && this.#hasAbandoned) this.#abort();
     item.resolve(reply);
     if (!this.#isSlow[index]) this.#relieve(item);
@@ -215,7 +220,7 @@ export class Exchange implements Receiver {
     this.#items.forEach((item, index) => {
       if (item === null) return;
       const expire = () => this.#extend(index, item);
-      this.#cancels[index] = whenTimedOut(item.timeoutMs - elapsedMs, item.deadline, expire);
+      this.#cancels[index] = whenTimedOut(this.#clock, item.timeoutMs - elapsedMs, item.deadline, expire);
     });
   }
 
@@ -228,7 +233,7 @@ export class Exchange implements Receiver {
   #timeOut(index: number, item: Item): void {
     const { sender, deadline } = item;
     const { onSlow } = sender;
-    const now = performance.now();
+    const now = this.#clock.monotonic();
     const isSilent = !this.#hasReplied;
     if (isSilent && this.#items.length > 1) {
       // The next attempt may take twice as long, and there must be time left to go alone after it.
@@ -240,7 +245,9 @@ export class Exchange implements Receiver {
     this.#node.timedOut(item, isSilent);
     if (onSlow !== undefined && !this.#isSlow[index]) {
       this.#isSlow[index] = true;
-      this.#cancels[index] = whenTimedOut(deadline - now, deadline, () => this.#timeOut(index, item));
+      this.#cancels[index] = whenTimedOut(this.#clock, deadline - now, deadline, () =>
+        this.#timeOut(index, item),
+      );
       this.#relieve(item);
       onSlow();
       return;
@@ -269,16 +276,21 @@ function withoutOutcome(headers: ReplyHeaders): ReplyHeaders {
  * Calls `expire` after `timeoutMs`, and returns a function that cancels it. The timeout runs in slices, so a busy event loop
  * uses up only one of them. Otherwise an overloaded client would blame the nodes, and add retries to its load.
  */
-export function whenTimedOut(timeoutMs: number, deadline: number, expire: () => void): () => void {
-  let timer: ReturnType<typeof setTimeout>;
+export function whenTimedOut(
+  clock: Clock,
+  timeoutMs: number,
+  deadline: number,
+  expire: () => void,
+): () => void {
+  let timer: Timer;
   // The exchange's own timer was the first slice.
   const count = ATTEMPT_SLICES - 1;
   const wait = (slices: number) => {
-    const left = deadline - performance.now();
+    const left = deadline - clock.monotonic();
     // After the event loop was blocked, timers fire before responses that have already arrived are read.
-    if (slices === 0 || left <= 0) timer = setTimeout(expire, GRACE_MS);
-    else timer = setTimeout(() => wait(slices - 1), Math.min(timeoutMs / count, left));
+    if (slices === 0 || left <= 0) timer = clock.setTimeout(expire, GRACE_MS);
+    else timer = clock.setTimeout(() => wait(slices - 1), Math.min(timeoutMs / count, left));
   };
   wait(count);
-  return () => clearTimeout(timer);
+  return () => clock.clear(timer);
 }

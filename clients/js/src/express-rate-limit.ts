@@ -1,6 +1,8 @@
 /** An express-rate-limit store that shares its counts across all processes, whichever node they connect to. */
+
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
 import { brand } from './brand.ts';
+import { type Clock, SYSTEM_CLOCK } from './clock.ts';
 import { counterName } from './counter-name.ts';
 import { type Entry, OutOfBounds, type Quorate } from './quorate.ts';
 
@@ -18,11 +20,14 @@ export class QuorateStore implements Store {
   /** Other processes see the same counts. */
   readonly localKeys = false;
   readonly prefix: string;
+  readonly #clock: Clock;
   readonly #quorate: Quorate;
   readonly #key: null | undefined;
   #windowMs = 60_000;
 
   constructor(quorate: Quorate, { prefix = 'rate-limit/', idempotent = false }: QuorateStoreOptions = {}) {
+    // The published type has no clock, so an application's stub of the client has none either.
+    this.#clock = quorate.clock ?? SYSTEM_CLOCK;
     this.#quorate = quorate;
     this.prefix = prefix;
     this.#key = idempotent ? undefined : null;
@@ -34,6 +39,7 @@ export class QuorateStore implements Store {
 
   async increment(key: string): Promise<ClientRateLimitInfo> {
     return infoOf(
+      this.#clock,
       await this.#quorate.add(await this.#nameOf(key), 1, { window: this.#windowMs, key: this.#key }),
     );
   }
@@ -50,7 +56,7 @@ export class QuorateStore implements Store {
 
   async get(key: string): Promise<ClientRateLimitInfo | undefined> {
     const entry = await this.#quorate.get(await this.#nameOf(key));
-    return entry === null ? undefined : infoOf(entry);
+    return entry === null ? undefined : infoOf(this.#clock, entry);
   }
 
   async resetKey(key: string): Promise<void> {
@@ -63,6 +69,6 @@ export class QuorateStore implements Store {
 }
 brand(QuorateStore, 'QuorateStore');
 
-function infoOf({ value, ttlMs }: Entry): ClientRateLimitInfo {
-  return { totalHits: Number(value), resetTime: ttlMs === null ? undefined : new Date(Date.now() + ttlMs) };
+function infoOf(clock: Clock, { value, ttlMs }: Entry): ClientRateLimitInfo {
+  return { totalHits: Number(value), resetTime: ttlMs === null ? undefined : new Date(clock.wall() + ttlMs) };
 }

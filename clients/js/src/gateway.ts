@@ -2,12 +2,13 @@
  * Asks the cluster whether to admit a request, at the nodes' endpoint for gateways. An `add` can't decide that: it reports work
  * that is already done, so in soft mode it charges even a blocked customer, and without a policy it counts without a limit.
  */
+import { type Clock, sleep } from './clock.ts';
 import { QuorateError } from './errors.ts';
 import { randomId } from './keys.ts';
 import { Lane } from './lane.ts';
 import { COOLDOWN_MS, MAX_CALLS, MAX_REJECTED, MIN_ATTEMPT_MS, REJECTED_MS } from './limits.ts';
 import { NOT_SENT } from './node.ts';
-import { type Nodes, sleep } from './nodes.ts';
+import type { Nodes } from './nodes.ts';
 import { announce, type OnNotice } from './notices.ts';
 import { RecentMap } from './recent.ts';
 import { isFinal, overloadOf, PLAN_UNKNOWN, type Reply, type Request } from './reply.ts';
@@ -30,6 +31,7 @@ export interface Reservation {
 }
 
 export class Gateway {
+  readonly #clock: Clock;
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
   readonly #headers: Request['headers'];
@@ -44,15 +46,16 @@ export class Gateway {
 
   constructor(nodes: Nodes, timeoutMs: number, token: string | undefined, onNotice: OnNotice | undefined) {
     this.#onNotice = onNotice;
+    this.#clock = nodes.clock;
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
-    this.#lane = new Lane(timeoutMs);
+    this.#lane = new Lane(nodes.clock, timeoutMs);
     this.#headers = token === undefined ? {} : { 'Quorate-Token': token };
   }
 
   /** Whether a recent rejection of this customer still stands. Their own flood may be the cause of an outage. */
   isRejected(name: string): boolean {
-    return performance.now() < (this.#rejected.get(name)?.until ?? 0);
+    return this.#clock.monotonic() < (this.#rejected.get(name)?.until ?? 0);
   }
 
   /** Charges or holds `cost` once if it fits. `name` and `cost` must be valid. Never rejects. */
@@ -64,24 +67,24 @@ export class Gateway {
   async #check(name: string, cost: bigint, hold?: Reservation): Promise<Verdict> {
     if (this.#lane.calls >= MAX_CALLS) {
       const error = new QuorateError('too-many-calls', `${MAX_CALLS} checks are already pending`);
-      return { type: performance.now() < this.#downUntil ? 'outage' : 'busy', error };
+      return { type: this.#clock.monotonic() < this.#downUntil ? 'outage' : 'busy', error };
     }
-    const id = hold === undefined ? `request=${randomId()}` : `hold=${hold.id}`;
+    const id = hold === undefined ? `request=${randomId(this.#clock)}` : `hold=${hold.id}`;
     const headers = { 'Quorate-Limit': `cost=${cost}&report=false&${id}`, ...this.#headers };
     const request = { method: 'GET', path: `/gateway/${encodeURIComponent(name)}`, headers } as const;
-    const start = performance.now();
+    const start = this.#clock.monotonic();
     const deadline = start + this.#timeoutMs;
     this.#lane.calls += 1;
     try {
       const verdict = await this.#lane.counters.run(name, () => this.#retry(name, request, deadline, hold));
-      const now = performance.now();
+      const now = this.#clock.monotonic();
       if ('reply' in verdict) this.#decided(name, verdict.type, verdict.reply, now);
       if (verdict.type !== 'busy') return verdict;
       // The outage may have ended too late for this check.
       const hasMetOutage = () => start < this.#downUntil;
       // A backlog may be the first sign of an outage, which the nodes take a while to notice.
       const spareMs = deadline - now - 2 * MIN_ATTEMPT_MS;
-      if (spareMs > 0 && !hasMetOutage()) await sleep(spareMs);
+      if (spareMs > 0 && !hasMetOutage()) await sleep(this.#clock, spareMs);
       return hasMetOutage() || (await this.#isDown()) ? { ...verdict, type: 'outage' } : verdict;
     } finally {
       this.#lane.calls -= 1;
@@ -128,7 +131,7 @@ export class Gateway {
       if (reply.status >= 500) failed.add(attempt.node);
       isShed ||= attempt.isShed === true;
       // Ask early, so that the answer doesn't add to the timeout.
-      const isLate = deadline - performance.now() < this.#timeoutMs / 2;
+      const isLate = deadline - this.#clock.monotonic() < this.#timeoutMs / 2;
       if (reply.status === 0 && (isLate || !this.#nodes.hasHealthy)) void this.#isDown();
     }
     if (failure === null) return { type: 'busy', error: new QuorateError('too-many-calls', NOT_SENT.reason) };
@@ -140,9 +143,9 @@ export class Gateway {
 
   /** A timeout doesn't show an outage, because a flood also makes checks wait, in a queue or for the event loop. */
   async #isDown(): Promise<boolean> {
-    if (performance.now() < this.#downUntil) return true;
+    if (this.#clock.monotonic() < this.#downUntil) return true;
     if (await this.#nodes.isAnyReady()) return false;
-    this.#downUntil = performance.now() + this.#timeoutMs + COOLDOWN_MS;
+    this.#downUntil = this.#clock.monotonic() + this.#timeoutMs + COOLDOWN_MS;
     return true;
   }
 }

@@ -1,4 +1,5 @@
 /** The requests for holds. A hold's ID makes each of them safe to retry, so they need no idempotency key. */
+
 import { type Allowance, allowanceOf } from './allowance.ts';
 import {
   BOUNDS,
@@ -16,6 +17,7 @@ import {
   retentionHeaders,
   show,
 } from './arguments.ts';
+import type { Clock } from './clock.ts';
 import type { Duration } from './durations.ts';
 import { HoldEnded, type HoldStatus, NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
 import { serializable } from './json.ts';
@@ -90,17 +92,20 @@ export interface Placement<T> {
 }
 
 export class Holds {
+  readonly #clock: Clock;
   readonly #writes: Writes;
   readonly #reads: Reads;
   /** The holds that the client has tried to withdraw, without a confirmation. */
   readonly #withdrawing = new RecentSet<[name: string, id: string]>(MAX_HOLDS_IN_DOUBT);
   /** The pending resizes, by the path of their hold. */
-  readonly #resizes = new Queues(1);
+  readonly #resizes: Queues;
   #pendingResizes = 0;
 
-  constructor(writes: Writes, reads: Reads) {
+  constructor(clock: Clock, writes: Writes, reads: Reads) {
+    this.#clock = clock;
     this.#writes = writes;
     this.#reads = reads;
+    this.#resizes = new Queues(clock, 1);
   }
 
   placement(name: string, amount: Integer, options: Bounds & HoldOptions): Placement<Hold & Allowance> {
@@ -110,7 +115,7 @@ export class Holds {
     const query = queryOf({ ...bounds, ttl: durationOf(ttl) });
     const mayRepeat = chosen !== undefined;
     const prepare = () => {
-      const hold = { name, id: chosen === undefined ? randomId() : chosen, retention };
+      const hold = { name, id: chosen === undefined ? randomId(this.#clock) : chosen, retention };
       return {
         hold,
         target: { ...targetOf(hold, 'PUT', query), mayRepeat, forgetsRejection: true, isNewHold: true },
@@ -132,7 +137,7 @@ export class Holds {
     place: (since: number, onSend?: () => void) => Promise<T>,
   ): Placement<T>['send'] {
     return (onSend) => {
-      const since = performance.now();
+      const since = this.#clock.monotonic();
       return this.#writes.uncontended(isIdChosen, () => place(since, onSend), since);
     };
   }
@@ -193,7 +198,7 @@ export class Holds {
     if (chosen !== undefined) for (const name of names) holdPathOf(name, chosen);
     const [duration, headers] = [durationOf(ttl), retentionHeaders(retention)];
     const place = async (since: number, onSend?: () => void) => {
-      const id = chosen ?? randomId();
+      const id = chosen ?? randomId(this.#clock);
       const path = `/counters${queryOf({ hold: id, ttl: duration }, { all: true })}`;
       const target = { path, headers, key: id, mayRepeat: chosen !== undefined, isNewHold: true };
       const reply = await this.#writes
@@ -249,7 +254,7 @@ export class Holds {
       const reason = `${MAX_CALLS} resizes are already pending`;
       throw unknown(target, reason, new QuorateError('too-many-calls', reason));
     }
-    const since = performance.now();
+    const since = this.#clock.monotonic();
     this.#pendingResizes += 1;
     try {
       return await this.#resizes.run(target.path, async () => {

@@ -3,6 +3,7 @@
  * its creation time, plus a number. A counter stores one row per UUID, with only its highest number, so the client uses
  * as few UUIDs as it can: one for each of its concurrent writes to that counter.
  */
+import type { Clock } from './clock.ts';
 import { KEY_MARGIN_MS, MIN_RETENTION_MS, SEQUENCE_BACKDATE_MS, SEQUENCE_USE_MS } from './limits.ts';
 
 export interface Key {
@@ -13,10 +14,11 @@ export interface Key {
 }
 
 export class Keys {
+  readonly #clock: Clock;
   /** The current UUIDs. Keys are scoped to a counter, so all counters share them. */
   #ids: string[] = [];
-  /** When `#ids` was last emptied, by `Date.now()`, which also advances while the machine is suspended. */
-  #since = Date.now();
+  /** When `#ids` was last emptied, by the wall clock, which also advances while the machine is suspended. */
+  #since: number;
   /** For each counter with writes in flight: how many of `#ids` it has taken, and those of them that are free again. */
   readonly #counters = new Map<string, { taken: number; readonly free: number[] }>();
   /** The highest number so far. A sequence may skip numbers. */
@@ -24,14 +26,19 @@ export class Keys {
   /** How far the cluster's clock is ahead of the local one, in milliseconds. */
   #clockOffset = 0;
 
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#since = clock.wall();
+  }
+
   /** Returns a key whose UUID no other write to this counter is using. */
   acquire(name: string): Key {
-    const age = Date.now() - this.#since;
+    const age = this.#clock.wall() - this.#since;
     if (age < 0 || age >= SEQUENCE_USE_MS) this.#discard();
     const counter = this.#counters.get(name) ?? { taken: 0, free: [] };
     if (counter.taken === 0) this.#counters.set(name, counter);
     const index = counter.free.pop() ?? counter.taken++;
-    this.#ids[index] ??= uuid(Date.now() + this.#clockOffset - SEQUENCE_BACKDATE_MS);
+    this.#ids[index] ??= uuid(this.#clock.wall() + this.#clockOffset - SEQUENCE_BACKDATE_MS);
     this.#number += 1;
     return { id: this.#ids[index], number: this.#number, index };
   }
@@ -46,14 +53,14 @@ export class Keys {
   synchronize({ id }: Key, time: string): void {
     // Concurrent writes are rejected together, and the first one has done this already.
     if (!this.#ids.includes(id)) return;
-    const offset = Date.parse(time) - Date.now();
+    const offset = Date.parse(time) - this.#clock.wall();
     if (Number.isFinite(offset)) this.#clockOffset = offset;
     this.#discard();
   }
 
   #discard(): void {
     this.#ids = [];
-    this.#since = Date.now();
+    this.#since = this.#clock.wall();
   }
 }
 
@@ -61,9 +68,15 @@ export class Keys {
  * A key for an all-or-nothing request, which takes no sequence. The cluster remembers it only briefly, so it has the time until
  * which a repeat is safe, in a format that the clients in other languages share.
  */
-export function briefKey(timeoutMs: number): { readonly key: string; readonly retention: number } {
+export function briefKey(
+  clock: Clock,
+  timeoutMs: number,
+): { readonly key: string; readonly retention: number } {
   const retention = Math.max(MIN_RETENTION_MS, Math.ceil(timeoutMs) + KEY_MARGIN_MS);
-  return { key: `quorate-until-${Math.floor((Date.now() + retention) / 1_000)}-${randomId()}`, retention };
+  return {
+    key: `quorate-until-${Math.floor((clock.wall() + retention) / 1_000)}-${randomId(clock)}`,
+    retention,
+  };
 }
 
 /** When the cluster may forget a key of `briefKey`, in Unix milliseconds. Infinity for any other key. */
@@ -72,8 +85,8 @@ export function expiryOf(key: string): number {
 }
 
 /** A unique idempotency key or hold ID. `crypto.randomUUID` is missing on pages that are served over plain HTTP. */
-export function randomId(): string {
-  return uuid(Date.now());
+export function randomId(clock: Clock): string {
+  return uuid(clock.wall());
 }
 
 /** A UUIDv7 (RFC 9562, section 5.7). */

@@ -1,3 +1,4 @@
+import type { Clock } from './clock.ts';
 import { BACKLOG_MARGIN, BACKLOG_MARGIN_MS, MAX_HOLDS_IN_FLIGHT, MAX_PER_COUNTER } from './limits.ts';
 import { Queues } from './queue.ts';
 
@@ -8,23 +9,26 @@ import { Queues } from './queue.ts';
 export class Lane {
   /** The calls that are pending. */
   calls = 0;
-  /** When a write last succeeded, on the `performance.now()` clock. */
+  /** When a write last succeeded, on the monotonic clock. */
   succeededAt = 0;
   /** When a job's write was last sent after it was due, on the same clock. */
   overdueAt = -Infinity;
   /** A call that a node has shed keeps its place while it backs off. */
-  readonly counters = new Queues(MAX_PER_COUNTER);
+  readonly counters: Queues;
   /** For all-or-nothing requests, at each of their counters. They get a place in `counters` first, so one user can't fill these. */
-  readonly shared = new Queues(MAX_PER_COUNTER);
+  readonly shared: Queues;
   /** For new holds or urgent writes, once they have their counters' places. It has a single name. */
-  readonly overall = new Queues(MAX_HOLDS_IN_FLIGHT);
+  readonly overall: Queues;
   /** How long the latest attempt took, whether or not it succeeded. */
   latestMs = 0;
   #expectedMs = 0;
   #marginUntil = 0;
   readonly #timeoutMs: number;
 
-  constructor(timeoutMs: number) {
+  constructor(clock: Clock, timeoutMs: number) {
+    this.counters = new Queues(clock, MAX_PER_COUNTER);
+    this.shared = new Queues(clock, MAX_PER_COUNTER);
+    this.overall = new Queues(clock, MAX_HOLDS_IN_FLIGHT);
     this.#timeoutMs = timeoutMs;
   }
 

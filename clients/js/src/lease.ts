@@ -1,3 +1,4 @@
+import type { Clock, Timer } from './clock.ts';
 import { HoldEnded, QuorateError } from './errors.ts';
 import type { HoldRef, Holds } from './holds.ts';
 import { EXTENSIONS_PER_TTL, HOLD_TTL_MS, LATENCIES_PER_TTL } from './limits.ts';
@@ -10,13 +11,16 @@ export interface Timing {
   readonly latencyMs: number;
 }
 
-export async function timed<T>(write: (onSend: () => void) => Promise<T>): Promise<Timing & { result: T }> {
-  const start = performance.now();
+export async function timed<T>(
+  clock: Clock,
+  write: (onSend: () => void) => Promise<T>,
+): Promise<Timing & { result: T }> {
+  const start = clock.monotonic();
   let sentAt: number | undefined;
   const result = await write(() => {
-    sentAt ??= performance.now();
+    sentAt ??= clock.monotonic();
   });
-  return { result, sentAt: sentAt ?? start, latencyMs: performance.now() - start };
+  return { result, sentAt: sentAt ?? start, latencyMs: clock.monotonic() - start };
 }
 
 /** A hold that a job has placed. */
@@ -24,9 +28,10 @@ export interface Placed extends HoldRef {
   readonly amount: bigint;
 }
 
-/** Extends the hold of a job until it is stopped. Times are on the `performance.now()` clock. */
+/** Extends the hold of a job until it is stopped. Times are on the monotonic clock. */
 export class Lease {
   readonly hold: Placed;
+  readonly #clock: Clock;
   readonly #holds: Holds;
   readonly #minTtlMs: number;
   #renewedAt: number;
@@ -36,11 +41,12 @@ export class Lease {
   /** Changes with each extension, and when the lease stops. */
   #generation = 0;
   #lost: AbortController | null = null;
-  #next: ReturnType<typeof setTimeout> | undefined;
-  #expiry: ReturnType<typeof setTimeout> | undefined;
+  #next: Timer | undefined;
+  #expiry: Timer | undefined;
 
-  constructor(holds: Holds, hold: Placed, ttlMs: number, { sentAt, latencyMs }: Timing) {
+  constructor(clock: Clock, holds: Holds, hold: Placed, ttlMs: number, { sentAt, latencyMs }: Timing) {
     this.hold = hold;
+    this.#clock = clock;
     this.#holds = holds;
     this.#minTtlMs = ttlMs;
     this.#renewedAt = sentAt;
@@ -59,7 +65,7 @@ export class Lease {
   }
 
   get needsExtension(): boolean {
-    return performance.now() >= this.#renewedAt + this.#intervalMs;
+    return this.#clock.monotonic() >= this.#renewedAt + this.#intervalMs;
   }
 
   /** For the next write to this hold. */
@@ -70,16 +76,16 @@ export class Lease {
   /** Sets what to abort once the hold may no longer be live. */
   watch(lost: AbortController | null): void {
     this.#lost = lost;
-    clearTimeout(this.#expiry);
+    this.#clock.clear(this.#expiry);
     if (lost === null) return;
     const reason = 'the hold could not be extended, and may have expired';
-    this.#expiry = at(this.expiresAt, () => lost.abort(new QuorateError('no-response', reason)));
+    this.#expiry = at(this.#clock, this.expiresAt, () => lost.abort(new QuorateError('no-response', reason)));
   }
 
   /** Cancels the next extension, even if it is queued. */
   stop(): void {
     this.#generation += 1;
-    clearTimeout(this.#next);
+    this.#clock.clear(this.#next);
   }
 
   /** Replaces the next extension with one that starts now. */
@@ -90,9 +96,9 @@ export class Lease {
     // If requests are slow, a longer TTL both survives the delay and lowers the load.
     const safeMs = Math.min(Math.ceil(LATENCIES_PER_TTL * this.#latencyMs), HOLD_TTL_MS);
     const ttlMs = Math.max(this.#minTtlMs, safeMs);
-    const start = performance.now();
+    const start = this.#clock.monotonic();
     try {
-      const { sentAt, latencyMs } = await timed((onSend) =>
+      const { sentAt, latencyMs } = await timed(this.#clock, (onSend) =>
         this.#holds.extend(this.hold, ttlMs, { ...this.schedule, isCanceled }, onSend),
       );
       this.#latencyMs = latencyMs;
@@ -112,10 +118,10 @@ export class Lease {
   }
 
   #extendAt(time: number): void {
-    this.#next = at(time, () => this.extend().catch(() => {}));
+    this.#next = at(this.#clock, time, () => this.extend().catch(() => {}));
   }
 }
 
-function at(time: number, action: () => void): ReturnType<typeof setTimeout> {
-  return setTimeout(action, Math.max(0, time - performance.now()));
+function at(clock: Clock, time: number, action: () => void): Timer {
+  return clock.setTimeout(action, Math.max(0, time - clock.monotonic()));
 }

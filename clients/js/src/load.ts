@@ -149,7 +149,7 @@ export function* pagesOf<Row extends PageRow>(rows: Iterable<Row>): Generator<Ro
 
 /** Retries across the nodes, and resolves with a 200, with an error that no retry would change, or with the last one. */
 export async function sendPage(nodes: Nodes, timeoutMs: number, page: Page): Promise<Reply> {
-  const deadline = performance.now() + timeoutMs;
+  const deadline = nodes.clock.monotonic() + timeoutMs;
   const headers = { 'Content-Type': 'application/json' };
   const request = { method: 'POST', path: '/load', headers, body: JSON.stringify(page) } as const;
   let [last, isRetry] = [NOT_SENT, false];

@@ -1,10 +1,13 @@
+import type { Clock } from './clock.ts';
 import { LOG_INTERVAL_MS } from './limits.ts';
 
+export type Log = (kind: string, line: string) => void;
+
 /** Returns a function that writes to the console at most one line of each kind per interval. */
-export function throttledLog(): (kind: string, line: string) => void {
+export function throttledLog(clock: Clock): Log {
   const quietUntil = new Map<string, number>();
   return (kind, line) => {
-    const now = performance.now();
+    const now = clock.monotonic();
     if (now < (quietUntil.get(kind) ?? 0)) return;
     quietUntil.set(kind, now + LOG_INTERVAL_MS);
     console.error(`quorate: ${line}`);

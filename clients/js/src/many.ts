@@ -1,4 +1,5 @@
 /** Turns one call for many counters into concurrent calls for one each, which share requests, and are retried separately. */
+import type { Clock } from './clock.ts';
 import { Mismatch, OutOfBounds, QuorateError } from './errors.ts';
 import { MANY_AT_ONCE } from './limits.ts';
 
@@ -7,6 +8,7 @@ import { MANY_AT_ONCE } from './limits.ts';
  * the error that `skipped` returns, because each further group would take a whole timeout too.
  */
 export async function forMany<Item, Result>(
+  clock: Clock,
   items: readonly Item[],
   timeoutMs: number,
   call: (item: Item) => Promise<Result>,
@@ -15,10 +17,10 @@ export async function forMany<Item, Result>(
   const results: (Result | QuorateError)[] = [];
   while (results.length < items.length) {
     const next = items.slice(results.length, results.length + MANY_AT_ONCE);
-    const start = performance.now();
+    const start = clock.monotonic();
     const group = await Promise.all(next.map((item) => call(item).catch(asResult)));
     results.push(...group);
-    if (performance.now() - start < timeoutMs / 2 || !group.every(isUndecided)) continue;
+    if (clock.monotonic() - start < timeoutMs / 2 || !group.every(isUndecided)) continue;
     for (const item of items.slice(results.length)) results.push(skipped(item, group[0] as QuorateError));
   }
   return results;

@@ -1,4 +1,5 @@
 /** Enforces a customer's plan on HTTP requests. `#decider` has all the rules, and each framework's form only delivers its decision. */
+
 import { type Allowance, allowanceOf } from './allowance.ts';
 import { checkFunctions, checkOptions, type Integer, integerOf, invalid, pathOf, show } from './arguments.ts';
 import {
@@ -10,6 +11,7 @@ import {
   settleOnReturn,
   settlerOf,
 } from './charge.ts';
+import type { Clock } from './clock.ts';
 import { QuorateError } from './errors.ts';
 import type { Gateway, Verdict } from './gateway.ts';
 import { serializable } from './json.ts';
@@ -211,7 +213,7 @@ export class Middleware {
         throw error;
       });
       // Until now, the status was Koa's default of 404.
-      watch?.pollForHangUp(this.#jobs.settlements);
+      watch?.pollForHangUp(this.#jobs);
     };
   }
 
@@ -237,7 +239,7 @@ export class Middleware {
   }
 
   #admit(settle: Settle | undefined, response: NodeResponse): true {
-    if (settle !== undefined) new ResponseWatch(settle, response).pollForHangUp(this.#jobs.settlements);
+    if (settle !== undefined) new ResponseWatch(settle, response).pollForHangUp(this.#jobs);
     return true;
   }
 
@@ -253,7 +255,7 @@ export class Middleware {
       fail,
       skip,
       onRejected,
-      onError = logErrors(),
+      onError = logErrors(this.#jobs.clock),
     } = options;
     if (typeof name !== 'function')
       throw invalid(`name must be a function of the request; got ${show(name)}`);
@@ -306,19 +308,19 @@ export class Middleware {
 
   /** Starts a job as `withHold` does, but the cluster admits it by the same rules as an upfront charge. */
   async #hold(name: string, amount: bigint): Promise<Checked> {
-    const { holds, settlements } = this.#jobs;
+    const { clock, holds, settlements } = this.#jobs;
     if (settlements.isFull)
       return { type: 'busy', error: new QuorateError('too-many-calls', TOO_MANY_SETTLEMENTS) };
-    const hold = { name, id: randomId(), retention: JOB_RETENTION_MS, amount };
+    const hold = { name, id: randomId(clock), retention: JOB_RETENTION_MS, amount };
     let isInDoubt = false;
     const onDoubt = () => {
       isInDoubt = true;
     };
-    const { result, ...timing } = await timed((onSend) =>
+    const { result, ...timing } = await timed(clock, (onSend) =>
       this.#gateway.check(name, amount, { id: hold.id, onSend, onDoubt }),
     );
     if (result.type === 'admitted')
-      return { ...result, job: new Job(this.#jobs, [new Lease(holds, hold, HOLD_TTL_MS, timing)]) };
+      return { ...result, job: new Job(this.#jobs, [new Lease(clock, holds, hold, HOLD_TTL_MS, timing)]) };
     if (isInDoubt) settlements.release(hold, 'in doubt');
     return result;
   }
@@ -482,8 +484,8 @@ function replaceAll(target: Headers, source: Headers): void {
 }
 
 /** An outage fails every request, and anyone can send invalid ones. */
-function logErrors(): (error: QuorateError, ...args: unknown[]) => void {
-  const log = throttledLog();
+function logErrors(clock: Clock): (error: QuorateError, ...args: unknown[]) => void {
+  const log = throttledLog(clock);
   return ({ code, message }) =>
     log(code, `a request was not checked against its limit (${code}): ${message}`);
 }

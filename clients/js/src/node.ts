@@ -1,6 +1,8 @@
 /** One node: its health, and the attempts that are waiting to be sent to it, alone or in batches. */
+
 import { AdaptiveTimeout } from './adaptive-timeout.ts';
 import { Backlog } from './backlog.ts';
+import type { Clock, Timer } from './clock.ts';
 import { ConcurrencyLimit, Congestion } from './concurrency-limit.ts';
 import { type Destination, Exchange, type Item, type Sender } from './exchange.ts';
 import type { Lane } from './lane.ts';
@@ -37,7 +39,7 @@ export interface Attempt {
   node: Node;
   /** Counts from when the request is sent. */
   readonly timeoutMs: number;
-  /** When the whole call times out, on the `performance.now()` clock. */
+  /** When the whole call times out, on the monotonic clock. */
   readonly deadline: number;
   /** Decides whether it has waited too long to be sent. */
   readonly lane?: Lane | undefined;
@@ -73,6 +75,7 @@ export const NOT_SENT = noReply('the request was queued behind others', false);
 const PARTIAL_FAILURES = [PLAN_UNKNOWN, 'too-many-keys', 'disk-full'];
 
 export class Node implements Destination {
+  readonly clock: Clock;
   readonly url: string;
   readonly headers: Request['headers'];
   readonly transport: Transport;
@@ -111,23 +114,25 @@ export class Node implements Destination {
   #attempts = 0;
   /** The requests that the next batch waits for. One leaves with its first reply, because the rest may be slow. */
   readonly #ahead = new Set<Exchange>();
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #timer: Timer | undefined;
   #isScheduled = false;
 
   constructor(
+    clock: Clock,
     url: string,
     headers: Request['headers'],
     given: typeof fetch | undefined,
     {
-      budget = new RetryBudget(),
-      congestion = new Congestion(),
+      budget = new RetryBudget(clock),
+      congestion = new Congestion(clock),
       healthyNodes = () => [],
       onTimeout,
     }: Shared = {},
   ) {
     this.adaptiveTimeout = onTimeout
-      ? new AdaptiveTimeout({ farthestMs: () => this.farthestMs ?? 0, extraMs: () => onTimeout(this) })
+      ? new AdaptiveTimeout(clock, { farthestMs: () => this.farthestMs ?? 0, extraMs: () => onTimeout(this) })
       : null;
+    this.clock = clock;
     this.url = url;
     this.headers = headers;
     this.transport = transportTo(url, given);
@@ -146,7 +151,7 @@ export class Node implements Destination {
    *
    * @param since The attempt goes ahead of those that were queued after this time.
    */
-  send(attempt: Attempt, sender: Sender, since = performance.now()): Promise<Reply> {
+  send(attempt: Attempt, sender: Sender, since = this.clock.monotonic()): Promise<Reply> {
     // A batch that was turned away doesn't count as sent.
     attempt.sentAt = undefined;
     return new Promise((resolve) => {
@@ -203,7 +208,7 @@ export class Node implements Destination {
     this.farthestMs = Number(headers.get('Quorate-Distance-Ms')) || 0;
     this.isLeader = headers.get('Quorate-Leader') !== null;
     if (!this.isLeader || ++this.#led.requests < LEADER_REQUESTS) return;
-    const now = performance.now();
+    const now = this.clock.monotonic();
     if (now - this.#led.since < LEADER_MS) this.leaderUntil = now + LEADER_MS;
     this.#led = { requests: 0, since: now };
   }
@@ -218,25 +223,25 @@ export class Node implements Destination {
     } else if (retryAfterMs !== null) {
       if (attempt.isLimited && !isHotCounter(headers)) this.#concurrency.failed(true);
       attempt.isShed = true;
-      this.overloadedUntil = performance.now() + retryAfterMs;
+      this.overloadedUntil = this.clock.monotonic() + retryAfterMs;
     }
     // A node that sheds some requests, or lacks a plan or room for them, still serves the others.
     const isPartial = !isServed && PARTIAL_FAILURES.includes(codeOf(headers));
-    if (isPartial) this.#partialFailureUntil = performance.now() + COOLDOWN_MS;
+    if (isPartial) this.#partialFailureUntil = this.clock.monotonic() + COOLDOWN_MS;
     if (isServed || retryAfterMs !== null || isPartial) this.cooldownUntil = 0;
     else this.coolDown(status === 503 && headers.get('Quorate-Error') !== null);
-    if (isStale(headers)) this.staleUntil = performance.now() + COOLDOWN_MS;
+    if (isStale(headers)) this.staleUntil = this.clock.monotonic() + COOLDOWN_MS;
   }
 
   coolDown(isRejecting = false): void {
-    this.cooldownUntil = performance.now() + COOLDOWN_MS;
+    this.cooldownUntil = this.clock.monotonic() + COOLDOWN_MS;
     this.isRejecting = isRejecting;
   }
 
   timedOut({ attempt, timeoutMs }: Item, isSilent: boolean): void {
     if (attempt.isLimited) this.#concurrency.failed(false);
     this.coolDown();
-    const isServing = this.#servedSentAt > performance.now() - timeoutMs / 2;
+    const isServing = this.#servedSentAt > this.clock.monotonic() - timeoutMs / 2;
     if (!isSilent || isServing) return;
     // The node seems to hang, so its backlog moves on to the next one.
     for (const { resolve } of [...this.#batchable.clear(), ...this.#alone.clear()]) resolve(NOT_SENT);
@@ -252,11 +257,11 @@ export class Node implements Destination {
   }
 
   acceptedBatch(): void {
-    this.leaderUntil = this.isLeader ? performance.now() + LEADER_MS : 0;
+    this.leaderUntil = this.isLeader ? this.clock.monotonic() + LEADER_MS : 0;
   }
 
   rejectedBatch(): void {
-    this.#aloneUntil = performance.now() + BATCH_RETRY_MS;
+    this.#aloneUntil = this.clock.monotonic() + BATCH_RETRY_MS;
   }
 
   /** Yields once, so that calls made in the same tick share a request. Unlike a timer, a test can't fake a promise. */
@@ -269,7 +274,7 @@ export class Node implements Destination {
   readonly #flush = (): void => {
     this.#isScheduled = false;
     const batchable = this.#batchable;
-    if (performance.now() < this.#aloneUntil)
+    if (this.clock.monotonic() < this.#aloneUntil)
       for (const one of batchable.clear()) this.#alone.push(one, one.sender.isUrgent);
     // These go first: they take at most MAX_REQUESTS of the attempts, whereas a backlog of batches takes all.
     while (this.#alone.length > 0 && this.#hasRoom(this.#singles))
@@ -282,9 +287,9 @@ export class Node implements Destination {
     }
     if (batchable.length > 0 && !this.#concurrency.fitsBatch(batchable.length)) this.#spill();
     if (batchable.length > 0 && this.#ahead.size > 0)
-      this.#timer ??= setTimeout(this.#stopWaiting, MAX_BATCH_DELAY_MS);
+      this.#timer ??= this.clock.setTimeout(this.#stopWaiting, MAX_BATCH_DELAY_MS);
     else {
-      clearTimeout(this.#timer);
+      this.clock.clear(this.#timer);
       this.#timer = undefined;
     }
   };
@@ -292,7 +297,7 @@ export class Node implements Destination {
   /** Moves attempts to nodes that have room, because this one may be the only one that is overloaded. */
   #spill(): void {
     for (const node of this.#healthyNodes()) {
-      if (node === this || node.#partialFailureUntil > performance.now()) continue;
+      if (node === this || node.#partialFailureUntil > this.clock.monotonic()) continue;
       for (const one of this.#batchable.takeLast(node.#concurrency.room - node.#batchable.length)) {
         one.attempt.node = node;
         node.#batchable.push(one);
@@ -320,7 +325,7 @@ export class Node implements Destination {
 
   /** Removes the attempts for one request from `queue`. */
   #take(queue: Backlog<Queued>, max: number): Item[] {
-    const now = performance.now();
+    const now = this.clock.monotonic();
     const items: Item[] = [];
     let length = 0;
     const hasLimit = queue === this.#batchable;

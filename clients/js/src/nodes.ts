@@ -1,4 +1,5 @@
 /** Node selection and failover. */
+import { type Clock, sleep } from './clock.ts';
 import { Congestion } from './concurrency-limit.ts';
 import { Distances } from './distances.ts';
 import { QuorateError } from './errors.ts';
@@ -34,31 +35,42 @@ export interface AttemptOptions {
 }
 
 export class Nodes {
+  readonly clock: Clock;
   readonly #nodes: readonly Node[];
   readonly #asGiven: readonly Node[];
   readonly #distances: Distances;
   readonly #attemptTimeoutMs: number;
-  readonly #budget = new RetryBudget();
+  readonly #budget: RetryBudget;
   #readiness: Promise<boolean> | null = null;
 
   /**
    * Without `attemptTimeoutMs`, that timeout follows the distances. Without `fetcher`, each node uses the runtime's cheapest way
    * to send a request.
    */
-  constructor(urls: readonly string[], attemptTimeoutMs?: number, fetcher?: typeof fetch, token?: string) {
+  constructor(
+    clock: Clock,
+    urls: readonly string[],
+    attemptTimeoutMs?: number,
+    fetcher?: typeof fetch,
+    token?: string,
+  ) {
+    this.clock = clock;
+    this.#budget = new RetryBudget(clock);
     const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
     const onTimeout =
       attemptTimeoutMs === undefined ? (node: Node) => this.#distances.onTimeout(node) : undefined;
     const shared = {
       budget: this.#budget,
-      congestion: new Congestion(),
+      congestion: new Congestion(clock),
       healthyNodes: () => this.#healthy,
       onTimeout,
     };
-    this.#asGiven = [...new Set(urls.map(baseOf))].map((url) => new Node(url, headers, fetcher, shared));
+    this.#asGiven = [...new Set(urls.map(baseOf))].map(
+      (url) => new Node(clock, url, headers, fetcher, shared),
+    );
     // Sort the URLs so that all clients agree on the order, however they were configured.
     this.#nodes = this.#asGiven.toSorted((a, b) => (a.url < b.url ? -1 : 1));
-    this.#distances = new Distances(this.#nodes);
+    this.#distances = new Distances(clock, this.#nodes);
     this.#attemptTimeoutMs = attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS;
   }
 
@@ -69,19 +81,19 @@ export class Nodes {
   async *attempts(name: string, deadline: number, options: AttemptOptions = {}): AsyncGenerator<Attempt> {
     const { signal, isSingleShot = false } = options;
     let { lane } = options;
-    const start = performance.now();
+    const start = this.clock.monotonic();
     this.#distances.onCall(start);
     const order = options.keepsOrder ? this.#asGiven : this.#orderFor(name, options, start);
     /** The node that has shed this call. While it is overloaded, each attempt is charged to the retry budget. */
     let busy = null as Node | null;
     for (let round = 0; ; round += 1) {
-      const now = round === 0 ? start : performance.now();
+      const now = round === 0 ? start : this.clock.monotonic();
       // A call that has no time for a second attempt can't afford to be the probe either.
       if (isSingleShot || deadline - start < this.#attemptTimeoutMs + 2 * MIN_ATTEMPT_MS) this.#probe(now);
       let nodes = ranked(order, now);
       for (let at = 0; at < nodes.length; at += 1) {
         const node = nodes[at] as Node;
-        const left = deadline - performance.now();
+        const left = deadline - this.clock.monotonic();
         // An overloaded node has newer calls to serve, even if this client has none.
         const isLate = lane?.isLate(deadline, deadline - left, busy === null ? undefined : Infinity);
         // An attempt with no time left for a response would only make the outcome unknown.
@@ -106,7 +118,7 @@ export class Nodes {
         } finally {
           if (busy !== null && !attempt.isShed) this.#budget.refund();
           if (attempt.sentAt !== undefined && !attempt.isShed) {
-            const end = performance.now();
+            const end = this.clock.monotonic();
             if (end >= deadline) options.lane?.timedOut(end);
             lane?.record(end - attempt.sentAt, attempt.earlierMs ?? 0);
             lane = undefined;
@@ -116,10 +128,10 @@ export class Nodes {
         // If the attempt has moved, the two nodes swap their turns.
         if (attempt.node !== node) nodes = nodes.map((one) => (one === attempt.node ? node : one));
         if (attempt.isShed) busy = attempt.node;
-        else if (busy !== null && busy.overloadedUntil <= performance.now()) busy = null;
+        else if (busy !== null && busy.overloadedUntil <= this.clock.monotonic()) busy = null;
         if (busy !== null) break;
       }
-      if (!(await backOff(round, MAX_BACKOFF_MS, deadline, signal))) return;
+      if (!(await backOff(this.clock, round, MAX_BACKOFF_MS, deadline, signal))) return;
       if (busy !== null && !(await this.#waitForBudget(busy, deadline, signal))) return;
     }
   }
@@ -137,10 +149,10 @@ export class Nodes {
   async #waitForBudget(busy: Node, deadline: number, signal?: AbortSignal): Promise<boolean> {
     const retryAt = busy.overloadedUntil;
     for (let round = 0; ; round += 1) {
-      const now = performance.now();
+      const now = this.clock.monotonic();
       const isDue = now >= retryAt || this.#nodes.some((node) => penaltyOf(node, now) === 0);
       if (isDue && this.#budget.take()) return true;
-      if (!(await backOff(round, MAX_BUDGET_PAUSE_MS, deadline, signal))) return false;
+      if (!(await backOff(this.clock, round, MAX_BUDGET_PAUSE_MS, deadline, signal))) return false;
     }
   }
 
@@ -169,7 +181,7 @@ export class Nodes {
         resolve(isReady);
         for (const cancel of cancels.splice(0)) cancel();
       };
-      const cancels = [whenTimedOut(this.#attemptTimeoutMs, Infinity, () => finish(false))];
+      const cancels = [whenTimedOut(this.clock, this.#attemptTimeoutMs, Infinity, () => finish(false))];
       for (const node of this.#nodes)
         cancels.push(node.askIfReady((isReady) => (isReady || --left === 0) && finish(isReady)));
     });
@@ -181,7 +193,7 @@ export class Nodes {
 
   /** Nearest first. */
   get #healthy(): readonly Node[] {
-    const now = performance.now();
+    const now = this.clock.monotonic();
     return (this.#distances.orders[0] as readonly Node[]).filter(
       (node) => node.cooldownUntil === 0 && penaltyOf(node, now) === 0,
     );
@@ -189,14 +201,14 @@ export class Nodes {
 
   /** Whether some node has neither failed nor reported stale data. */
   get hasHealthy(): boolean {
-    const now = performance.now();
+    const now = this.clock.monotonic();
     return this.#nodes.some(({ cooldownUntil, staleUntil }) => cooldownUntil === 0 && staleUntil <= now);
   }
 
   /** Whether the nodes of these attempts, which lacked a plan, leave no healthy node that may have it. */
   isPlanMissing(lacking: readonly Node[]): boolean {
     if (new Set(lacking).size < 2 && lacking.length < PLAN_ATTEMPTS) return false;
-    return this.#nodes.every((node) => node.cooldownUntil > performance.now() || lacking.includes(node));
+    return this.#nodes.every((node) => node.cooldownUntil > this.clock.monotonic() || lacking.includes(node));
   }
 
   /** Sends a request on its own. Never rejects: a network failure is returned as a Reply with status 0. */
@@ -218,15 +230,16 @@ function ranked(order: readonly Node[], now: number): readonly Node[] {
 
 /** Pauses with exponential backoff and jitter. False if no attempt can follow. */
 async function backOff(
+  clock: Clock,
   round: number,
   maxMs: number,
   deadline: number,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  const left = deadline - performance.now();
+  const left = deadline - clock.monotonic();
   if (left < 2 * MIN_ATTEMPT_MS) return false;
   const pause = Math.min(BACKOFF_MS * 2 ** round, maxMs) * (0.5 + Math.random() / 2);
-  await sleep(Math.min(pause, left / 2), signal);
+  await sleep(clock, Math.min(pause, left / 2), signal);
   return !signal?.aborted;
 }
 
@@ -246,18 +259,4 @@ function hash(text: string): number {
   let value = 0x811c_9dc5;
   for (let at = 0; at < text.length; at += 1) value = Math.imul(value ^ text.charCodeAt(at), 0x0100_0193);
   return value >>> 0;
-}
-
-/** Resolves early if the signal aborts. */
-export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal?.aborted) return resolve();
-    const end = () => {
-      clearTimeout(timer);
-      signal?.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = setTimeout(end, milliseconds);
-    signal?.addEventListener('abort', end);
-  });
 }

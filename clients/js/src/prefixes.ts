@@ -1,4 +1,5 @@
 /** The calls that scan a whole prefix. Each is a series of short requests, so it reports progress, and fails over without starting again. */
+
 import {
   checkFunctions,
   checkOptions,
@@ -9,6 +10,7 @@ import {
   queryOf,
   show,
 } from './arguments.ts';
+import type { Clock } from './clock.ts';
 import { QuorateError, Unknown } from './errors.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
@@ -97,6 +99,7 @@ export interface DeletePrefixOptions<S extends string = string> extends DeleteOp
 const EXAMPLES = 5;
 
 export async function deletePrefix(
+  clock: Clock,
   reads: Reads,
   writes: Writes,
   prefix: string,
@@ -113,7 +116,7 @@ export async function deletePrefix(
   const own =
     mayRepeat || retention !== undefined
       ? { key, retention }
-      : { key: randomId(), retention: MIN_RETENTION_MS };
+      : { key: randomId(clock), retention: MIN_RETENTION_MS };
   const target = {
     name: prefix,
     method: 'DELETE',

@@ -1,3 +1,5 @@
+import type { Clock } from './clock.ts';
+
 interface Queue {
   running: number;
   /** Oldest first. */
@@ -9,12 +11,14 @@ interface Queue {
 export class Queues {
   /** The tasks of all names that have not started. */
   length = 0;
-  /** When a task last had to wait, on the `performance.now()` clock. */
+  /** When a task last had to wait, on the monotonic clock. */
   lastQueuedAt = 0;
+  readonly #clock: Clock;
   readonly #concurrency: number;
   readonly #queues = new Map<string, Queue>();
 
-  constructor(concurrency: number) {
+  constructor(clock: Clock, concurrency: number) {
+    this.#clock = clock;
     this.#concurrency = concurrency;
   }
 
@@ -35,7 +39,7 @@ export class Queues {
     if (queue.running < this.#concurrency) queue.running += 1;
     else {
       this.length += 1;
-      this.lastQueuedAt = performance.now();
+      this.lastQueuedAt = this.#clock.monotonic();
       // A finishing task hands its slot directly to the next one.
       await new Promise<void>((start) => queue.waiting.push({ dueAt, start }));
       this.length -= 1;

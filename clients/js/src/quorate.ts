@@ -35,6 +35,7 @@ import {
   followChanges,
   readChanges,
 } from './changes.ts';
+import { type Clock, SYSTEM_CLOCK } from './clock.ts';
 import {
   type Change,
   type Credits,
@@ -224,7 +225,10 @@ export class Quorate {
   readonly #holds: Holds;
   readonly #jobs: JobContext;
 
-  constructor(options: QuorateOptions = {}) {
+  constructor(options?: QuorateOptions);
+  /** @internal Our own tests pass a fake clock. */
+  constructor(options: QuorateOptions, clock: Clock);
+  constructor(options: QuorateOptions = {}, clock: Clock = SYSTEM_CLOCK) {
     checkOptions(options, [
       'nodes',
       'token',
@@ -262,14 +266,19 @@ export class Quorate {
     this.#timeoutMs = timeOf('timeout', timeout, MIN_TIMEOUT_MS, MAX_TIMEOUT_MS);
     const attemptMs =
       attemptTimeout === undefined ? undefined : timeOf('attemptTimeout', attemptTimeout, 1, MAX_TIMEOUT_MS);
-    this.#nodes = new Nodes(nodes, attemptMs, given, token);
+    this.#nodes = new Nodes(clock, nodes, attemptMs, given, token);
     this.#writes = new Writes(this.#nodes, this.#timeoutMs, onNotice);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);
     this.#watches = new Watches(this.#nodes, this.#timeoutMs);
-    this.#holds = new Holds(this.#writes, this.#reads);
-    const settlements = new Settlements(this.#holds, this.#writes, timeout, onCommitFailed);
-    this.#jobs = { holds: this.#holds, settlements };
+    this.#holds = new Holds(clock, this.#writes, this.#reads);
+    const settlements = new Settlements(clock, this.#holds, this.#writes, timeout, onCommitFailed);
+    this.#jobs = { clock, holds: this.#holds, settlements };
     this.middleware = new Middleware(new Gateway(this.#nodes, this.#timeoutMs, token, onNotice), this.#jobs);
+  }
+
+  /** @internal For the adapters. */
+  get clock(): Clock {
+    return this.#nodes.clock;
   }
 
   /**
@@ -323,6 +332,7 @@ export class Quorate {
       return addRequestOf(name, amount, options);
     });
     return forMany(
+      this.#nodes.clock,
       requests,
       this.#timeoutMs,
       (request) => this.#add(request),
@@ -363,13 +373,16 @@ export class Quorate {
     const mayRepeat = chosen !== undefined;
     // Throws if there is a retention without a key.
     const headers = keyHeaders({ key: chosen, retention });
-    if (mayRepeat && expiryOf(chosen) < Date.now() + Math.min(this.#timeoutMs, KEY_MARGIN_MS / 2)) {
+    if (
+      mayRepeat &&
+      expiryOf(chosen) < this.#nodes.clock.wall() + Math.min(this.#timeoutMs, KEY_MARGIN_MS / 2)
+    ) {
       const reason = 'the cluster may have forgotten this generated key, so a repeat could count twice';
       throw new Unknown(reason, null, new QuorateError('key-too-old', reason));
     }
-    const since = performance.now();
+    const since = this.#nodes.clock.monotonic();
     const send = () => {
-      const brief = mayRepeat ? null : briefKey(this.#timeoutMs);
+      const brief = mayRepeat ? null : briefKey(this.#nodes.clock, this.#timeoutMs);
       const keyed = brief ? { headers: keyHeaders(brief), key: brief.key } : { headers, key: chosen };
       return this.#writes.all(
         names,
@@ -426,6 +439,7 @@ export class Quorate {
   async getMany(names: readonly string[]): Promise<(Entry | null | QuorateError)[]> {
     const reads = arrayOf(names).map((name) => ({ name, path: `${pathOf(name)}/consistent_value` }));
     return forMany(
+      this.#nodes.clock,
       reads,
       this.#timeoutMs,
       ({ name, path }) => this.#reads.entry(name, path),
@@ -475,7 +489,7 @@ export class Quorate {
     prefix: string,
     options: DeletePrefixOptions<S> = {},
   ): Promise<Deleted> {
-    return deletePrefix(this.#reads, this.#writes, prefix, options);
+    return deletePrefix(this.#nodes.clock, this.#reads, this.#writes, prefix, options);
   }
 
   #delete(name: string, options: DeleteOptions): Promise<Reply> {

@@ -94,7 +94,7 @@ export class Reads {
   constructor(nodes: Nodes, timeoutMs: number) {
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
-    this.#lane = new Lane(timeoutMs);
+    this.#lane = new Lane(nodes.clock, timeoutMs);
   }
 
   /** Null if the counter doesn't exist. */
@@ -202,11 +202,11 @@ export class Reads {
 
   /** Throws a QuorateError unless a node responds with 200. Another `method` is for a dry run. */
   get(name: string, path: string, method: Request['method'] = 'GET'): Promise<Reply> {
-    return this.#call(name, { method, path, headers: {} }, false, performance.now());
+    return this.#call(name, { method, path, headers: {} }, false, this.#nodes.clock.monotonic());
   }
 
-  /** Like `get`, for a route that can be in a batch. The timeout counts from `since`, on the `performance.now()` clock. */
-  batched(name: string, path: string, since = performance.now()): Promise<Reply> {
+  /** Like `get`, for a route that can be in a batch. The timeout counts from `since`, on the monotonic clock. */
+  batched(name: string, path: string, since = this.#nodes.clock.monotonic()): Promise<Reply> {
     return this.#call(name, { method: 'GET', path, headers: {} }, true, since);
   }
 
@@ -243,11 +243,15 @@ export class Reads {
 
 /** An attempt has no timer until it is sent, and may be queued behind newer calls. */
 function sendInTime(attempt: Attempt, sender: Sender): Promise<Reply> {
+  const { clock } = attempt.node;
   return new Promise((resolve) => {
-    const leftMs = Math.ceil(attempt.deadline - performance.now());
-    const timer = setTimeout(() => attempt.sentAt === undefined && resolve(NOT_SENT), Math.max(0, leftMs));
+    const leftMs = Math.ceil(attempt.deadline - clock.monotonic());
+    const timer = clock.setTimeout(
+      () => attempt.sentAt === undefined && resolve(NOT_SENT),
+      Math.max(0, leftMs),
+    );
     void attempt.node.send(attempt, sender).then((reply) => {
-      clearTimeout(timer);
+      clock.clear(timer);
       resolve(reply);
     });
   });

@@ -1,13 +1,20 @@
+import type { Clock } from './clock.ts';
 import { RETRIES_PER_REPLY, RETRIES_PER_SECOND, RETRY_BUDGET } from './limits.ts';
 
 /** Limits the retries of requests that were shed, so that they don't multiply an overload. It is a token bucket, as in gRFC A6. */
 export class RetryBudget {
+  readonly #clock: Clock;
   #tokens = RETRY_BUDGET;
-  #refilledAt = performance.now();
+  #refilledAt: number;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#refilledAt = clock.monotonic();
+  }
 
   /** Whether one retry may be sent now. */
   take(): boolean {
-    const now = performance.now();
+    const now = this.#clock.monotonic();
     this.#add(((now - this.#refilledAt) / 1_000) * RETRIES_PER_SECOND);
     this.#refilledAt = now;
     if (this.#tokens < 1) return false;

@@ -1,4 +1,5 @@
 /** The differences between the `fetch` of Node.js, Deno, Bun and browsers that decide whether a write may have been applied. */
+import type { Timer } from './clock.ts';
 
 const { Bun, Deno, EdgeRuntime, navigator, process } = globalThis as {
   readonly process?: { getBuiltinModule?(name: string): unknown };
@@ -18,7 +19,7 @@ export function builtInModule<T>(name: string): T | null {
 }
 
 /** Lets the process exit before this timer fires. */
-export function unref(timer: number | { unref?(): void }): void {
+export function unref(timer: Timer): void {
   if (typeof timer === 'number') Deno?.unrefTimer?.(timer);
   else timer.unref?.();
 }

@@ -1,3 +1,4 @@
+import { type Clock, sleep, type Timer } from './clock.ts';
 import { Contention, type QuorateError, Unknown } from './errors.ts';
 import type { BoundParameters, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
@@ -11,7 +12,6 @@ import {
   SETTLE_RETRY_MS,
 } from './limits.ts';
 import { notify } from './log.ts';
-import { sleep } from './nodes.ts';
 import { unref } from './runtime.ts';
 import type { Schedule } from './write.ts';
 import type { Writes } from './writes.ts';
@@ -32,7 +32,7 @@ interface Settlement {
   readonly hold: HoldRef;
   /** The amount to commit, or 0 to void the hold. */
   readonly amount: bigint;
-  /** Until when the cluster remembers the hold at least, on the `performance.now()` clock. Null if that is unknown. */
+  /** Until when the cluster remembers the hold at least, on the monotonic clock. Null if that is unknown. */
   readonly keptUntil: number | null;
   /** Set while the hold has yet to be placed, with these bounds. */
   unplaced?: BoundParameters | undefined;
@@ -41,9 +41,9 @@ interface Settlement {
   /** The retry in flight. It resolves with whether the settlement has ended. */
   retry?: Promise<boolean> | undefined;
   /** Gives it up. */
-  timer?: ReturnType<typeof setTimeout>;
+  timer?: Timer;
   /** Reports it while there is still time to repeat it. */
-  reportTimer?: ReturnType<typeof setTimeout>;
+  reportTimer?: Timer;
   /** Set once `flush` waits for it. */
   ended?: Promise<void>;
   onEnd?: () => void;
@@ -78,6 +78,7 @@ export class Settlements {
   readonly abandonable = new Set<() => unknown>();
   /** One for each running job, which commits what it has reported so far. */
   readonly running = new Set<() => unknown>();
+  readonly #clock: Clock;
   readonly #holds: Holds;
   readonly #writes: Writes;
   readonly #timeoutMs: number;
@@ -91,7 +92,14 @@ export class Settlements {
   #waitingJobs = 0;
   #isRunning = false;
 
-  constructor(holds: Holds, writes: Writes, timeoutMs: number, onCommitFailed: OnCommitFailed = logFailure) {
+  constructor(
+    clock: Clock,
+    holds: Holds,
+    writes: Writes,
+    timeoutMs: number,
+    onCommitFailed: OnCommitFailed = logFailure,
+  ) {
+    this.#clock = clock;
     this.#holds = holds;
     this.#writes = writes;
     this.#timeoutMs = timeoutMs;
@@ -146,7 +154,7 @@ export class Settlements {
     signal?.addEventListener('abort', stop);
     void Promise.all(all.map(({ ended }) => ended)).then(stop);
     // This timer also keeps the process running.
-    await sleep(SETTLE_RETRY_MS + this.#timeoutMs, done.signal);
+    await sleep(this.#clock, SETTLE_RETRY_MS + this.#timeoutMs, done.signal);
     signal?.removeEventListener('abort', stop);
     for (const settlement of all) this.#giveUp(settlement);
     await Promise.all(all.map(({ reported }) => reported));
@@ -160,19 +168,22 @@ export class Settlements {
     if (this.#waitingJobs >= MAX_HOLDS_IN_FLIGHT) return;
     this.#waitingJobs += 1;
     const ended = new AbortController();
-    await Promise.race([this.#retryNext(names), sleep(this.#timeoutMs / 2, ended.signal)]);
+    await Promise.race([this.#retryNext(names), sleep(this.#clock, this.#timeoutMs / 2, ended.signal)]);
     ended.abort();
     this.#waitingJobs -= 1;
   }
 
   #enqueue(settlement: Settlement, queue: RetryQueue): void {
     queue.add(settlement);
-    settlement.timer = setTimeout(() => this.#giveUp(settlement), SETTLE_RETRY_MS);
+    settlement.timer = this.#clock.setTimeout(() => this.#giveUp(settlement), SETTLE_RETRY_MS);
     // Only a commit is a reason to keep the process running.
     if (settlement.amount === 0n) unref(settlement.timer);
-    const reportInMs = (settlement.keptUntil ?? Infinity) - REPEAT_MS - performance.now();
+    const reportInMs = (settlement.keptUntil ?? Infinity) - REPEAT_MS - this.#clock.monotonic();
     if (settlement.amount !== 0n && reportInMs < SETTLE_RETRY_MS)
-      settlement.reportTimer = setTimeout(() => this.#report(settlement), Math.max(0, reportInMs));
+      settlement.reportTimer = this.#clock.setTimeout(
+        () => this.#report(settlement),
+        Math.max(0, reportInMs),
+      );
     if (!this.#isRunning) void this.#run();
   }
 
@@ -185,7 +196,9 @@ export class Settlements {
       let isUp = pauses % SETTLE_PROBES === 0 || (await this.#writes.isClusterUp());
       while (isUp && !this.#isIdle) isUp = await this.#retryNext();
       if (!isUp)
-        await new Promise((resolve) => unref(setTimeout(resolve, SETTLE_PAUSE_MS * (0.5 + Math.random()))));
+        await new Promise<void>((resolve) =>
+          unref(this.#clock.setTimeout(resolve, SETTLE_PAUSE_MS * (0.5 + Math.random()))),
+        );
     }
     this.#isRunning = false;
   }
@@ -238,7 +251,9 @@ export class Settlements {
   #report(settlement: Settlement): void {
     const { hold, amount, keptUntil } = settlement;
     if (amount === 0n || settlement.reported !== undefined) return;
-    const deadline = keptUntil !== null && { repeatBy: new Date(Date.now() + keptUntil - performance.now()) };
+    const deadline = keptUntil !== null && {
+      repeatBy: new Date(this.#clock.wall() + keptUntil - this.#clock.monotonic()),
+    };
     const { name, id, retention } = hold;
     const error = settlement.error ?? new Unknown('the commit had no response yet', id);
     settlement.reported = notify(
@@ -251,8 +266,8 @@ export class Settlements {
   #end(settlement: Settlement): void {
     this.#pending.delete(settlement);
     if (settlement.timer !== undefined) {
-      clearTimeout(settlement.timer);
-      clearTimeout(settlement.reportTimer);
+      this.#clock.clear(settlement.timer);
+      this.#clock.clear(settlement.reportTimer);
       for (const queue of this.#queues) queue.delete(settlement);
     }
     settlement.onEnd?.();

@@ -1,5 +1,7 @@
 /** Usage by calendar period: of one counter, and as a streamed report of many. */
+
 import { checkOptions, instantOf, queryOf } from './arguments.ts';
+import type { Clock } from './clock.ts';
 import type { CalendarUnit } from './durations.ts';
 import { QuorateError } from './errors.ts';
 import { serializable } from './json.ts';
@@ -92,7 +94,7 @@ export async function* usageReport(
   for await (const attempt of attemptsAtEach(nodes, options.prefix ?? '', timeoutMs)) {
     const { url } = attempt.node;
     let hasRows = false;
-    const stream = new Stream();
+    const stream = new Stream(nodes.clock);
     try {
       const { response, detail } = await stream.open(nodes, attempt, path);
       const { status, headers } = response;
@@ -122,7 +124,7 @@ async function* attemptsAtEach(nodes: Nodes, name: string, timeoutMs: number): A
   const tried = new Set<Node>();
   for (;;) {
     const earlier = new Set(tried);
-    for await (const attempt of nodes.attempts(name, performance.now() + timeoutMs)) {
+    for await (const attempt of nodes.attempts(name, nodes.clock.monotonic() + timeoutMs)) {
       if (earlier.has(attempt.node)) continue;
       tried.add(attempt.node);
       yield attempt;
@@ -161,7 +163,12 @@ function pathOf(options: UsageReportOptions): string {
 
 /** One response, with a time limit on each wait for the node. The time that the caller spends on a row doesn't count. */
 class Stream {
+  readonly #clock: Clock;
   readonly #controller = new AbortController();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   /** `detail` is the error message, or null if the response is a report. */
   async open(nodes: Nodes, attempt: Attempt, path: string) {
@@ -190,8 +197,8 @@ class Stream {
   }
 
   within<T>(wait: Promise<T>): Promise<T> {
-    const timer = setTimeout(() => this.close(), REPORT_IDLE_TIMEOUT_MS);
-    return wait.finally(() => clearTimeout(timer));
+    const timer = this.#clock.setTimeout(() => this.close(), REPORT_IDLE_TIMEOUT_MS);
+    return wait.finally(() => this.#clock.clear(timer));
   }
 
   close(): void {

@@ -1,10 +1,11 @@
 /** Streams the changes of one counter, failing over between nodes. */
+import { type Clock, sleep } from './clock.ts';
 import { QuorateError } from './errors.ts';
 import { whenTimedOut } from './exchange.ts';
 import { serializable } from './json.ts';
 import { BACKOFF_MS, MAX_CONNECTING_WATCHES, MAX_EVENT_LENGTH, WATCH_IDLE_TIMEOUT_MS } from './limits.ts';
 import { type Attempt, NOT_SENT } from './node.ts';
-import { type Nodes, sleep } from './nodes.ts';
+import type { Nodes } from './nodes.ts';
 import { Queues } from './queue.ts';
 import type { Stock } from './reads.ts';
 import { codeOf, isFinal, type Reply } from './reply.ts';
@@ -50,16 +51,19 @@ export const STOCK: View<State & Stock> = {
 };
 
 export class Watches {
+  readonly #clock: Clock;
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
-  readonly #connecting = new Queues(MAX_CONNECTING_WATCHES);
-  /** When a watch last connected or found a node down, on the `performance.now()` clock. That restarts the timeout of queued ones. */
+  readonly #connecting: Queues;
+  /** When a watch last connected or found a node down, on the monotonic clock. That restarts the timeout of queued ones. */
   #progressedAt = 0;
   /** Why a watch last failed. It stands in for one that times out in the queue. */
   #reason = NOT_SENT.reason;
 
   constructor(nodes: Nodes, timeoutMs: number) {
+    this.#clock = nodes.clock;
     this.#nodes = nodes;
+    this.#connecting = new Queues(nodes.clock, MAX_CONNECTING_WATCHES);
     this.#timeoutMs = timeoutMs;
   }
 
@@ -70,7 +74,7 @@ export class Watches {
     path: string,
     signal?: AbortSignal,
   ): AsyncGenerator<T, void, void> {
-    for (let last: T | null = null; !signal?.aborted; await sleep(BACKOFF_MS, signal)) {
+    for (let last: T | null = null; !signal?.aborted; await sleep(this.#clock, BACKOFF_MS, signal)) {
       const open = (attempt: Attempt): AsyncIterable<T> => this.#states(view, attempt, path, last, signal);
       for await (const state of this.#fromOneNode(name, open, signal)) {
         const hasChanged = last === null || !view.isSame(state, last);
@@ -86,7 +90,7 @@ export class Watches {
     open: (attempt: Attempt) => AsyncIterable<T>,
     signal?: AbortSignal,
   ): AsyncGenerator<T> {
-    const since = performance.now();
+    const since = this.#clock.monotonic();
     const release = await this.#takeSlot(signal);
     const deadline = Math.max(since, this.#progressedAt) + this.#timeoutMs;
     let [hasReceived, wasRejected] = [false, false];
@@ -97,7 +101,7 @@ export class Watches {
         const wasHealthy = node.cooldownUntil === 0;
         try {
           for await (const state of open(attempt)) {
-            if (!hasReceived) this.#progressedAt = performance.now();
+            if (!hasReceived) this.#progressedAt = this.#clock.monotonic();
             hasReceived = true;
             release();
             yield state;
@@ -111,7 +115,7 @@ export class Watches {
           wasRejected ||= error instanceof Rejection;
         }
         if (hasReceived) return;
-        if (wasHealthy && node.cooldownUntil > 0) this.#progressedAt = performance.now();
+        if (wasHealthy && node.cooldownUntil > 0) this.#progressedAt = this.#clock.monotonic();
       }
       if (signal?.aborted) return;
       this.#reason = reason;
@@ -168,7 +172,7 @@ function follows<T extends State>(view: View<T>, state: T, last: T): boolean {
 async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<Reply['json']> {
   const headers = { Accept: 'application/json' };
   // The watch has outlived the deadline for opening it.
-  const renewed = { ...attempt, deadline: performance.now() + attempt.timeoutMs };
+  const renewed = { ...attempt, deadline: nodes.clock.monotonic() + attempt.timeoutMs };
   const { status, json, reason } = await nodes.request(renewed, {
     method: 'GET',
     path: `${path}/consistent_value`,
@@ -180,6 +184,7 @@ async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<Rep
 
 /** Yields the states that one node sends, until the connection closes, or either side stays idle for too long. */
 async function* events(attempt: Attempt, path: string, signal?: AbortSignal): AsyncGenerator<Reply['json']> {
+  const { clock } = attempt.node;
   const controller = new AbortController();
   const end = () => controller.abort();
   const leaveNode = () => {
@@ -187,11 +192,11 @@ async function* events(attempt: Attempt, path: string, signal?: AbortSignal): As
     end();
   };
   signal?.addEventListener('abort', end);
-  let cancel = whenTimedOut(attempt.timeoutMs, attempt.deadline, leaveNode);
+  let cancel = whenTimedOut(clock, attempt.timeoutMs, attempt.deadline, leaveNode);
   const whenIdle = (expire: () => void) => {
     cancel();
-    const timer = setTimeout(expire, WATCH_IDLE_TIMEOUT_MS);
-    cancel = () => clearTimeout(timer);
+    const timer = clock.setTimeout(expire, WATCH_IDLE_TIMEOUT_MS);
+    cancel = () => clock.clear(timer);
   };
   try {
     for await (const state of newest(await connect(attempt, path, controller.signal, signal))) {

@@ -1,12 +1,14 @@
 /** Runs a function under holds: places them, keeps them live while it runs, and then commits or voids them. */
+
 import { bodyOf, type Charge, type Integer, invalid, isExactInteger, show } from './arguments.ts';
+import type { Clock } from './clock.ts';
 import { millisecondsOf } from './durations.ts';
 import { HoldEnded, NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { Hold, HoldOptions, Holds, Placement } from './holds.ts';
 import { randomId } from './keys.ts';
 import { Lease, type Placed, timed } from './lease.ts';
 import { HOLD_TTL_MS, JOB_RETENTION_MS, MAX_DIGITS, MAX_SETTLEMENTS } from './limits.ts';
-import { throttledLog } from './log.ts';
+import { type Log, throttledLog } from './log.ts';
 import type { Settlements } from './settlements.ts';
 
 export interface WithHoldsOptions<S extends string = string> extends HoldOptions<S> {
@@ -51,6 +53,7 @@ export function checkReportTo(counters: readonly Charge[], reportTo: readonly st
 
 /** What the jobs of one client share. */
 export interface JobContext {
+  readonly clock: Clock;
   readonly holds: Holds;
   readonly settlements: Settlements;
 }
@@ -58,6 +61,7 @@ export interface JobContext {
 /** Work that runs under holds. */
 export class Job {
   readonly holding: Holding;
+  readonly #clock: Clock;
   readonly #settlements: Settlements;
   readonly #leases: readonly Lease[];
   readonly #options: WithHoldsOptions;
@@ -69,11 +73,12 @@ export class Job {
   #settled: readonly Placed[] | undefined;
 
   constructor(
-    { settlements }: JobContext,
+    { clock, settlements }: JobContext,
     leases: readonly Lease[],
     options: WithHoldsOptions = {},
     bounds?: Placement<unknown>['bounds'],
   ) {
+    this.#clock = clock;
     this.#bounds = bounds;
     this.#settlements = settlements;
     this.#leases = leases;
@@ -87,7 +92,7 @@ export class Job {
   #report(amount: Integer, name: string | undefined): void {
     const placed = this.#leases.map(({ hold }) => hold);
     const names = name === undefined ? (this.#options.reportTo ?? placed.map((hold) => hold.name)) : [name];
-    if (this.#settled !== undefined) return void logIfLost(amount, names, this.#settled);
+    if (this.#settled !== undefined) return void logIfLost(this.#clock, amount, names, this.#settled);
     const mistake = names.map((one) => mistakeIn(amount, one, placed)).find((one) => one !== null);
     if (mistake === undefined) {
       for (const one of names) this.#reports.set(one, BigInt(amount));
@@ -145,12 +150,13 @@ export class Job {
     const amount = total - flushed;
     if (amount * held < 0n)
       log(
+        this.#clock,
         'lower report',
         `report(${total}) for ${show(name)} was ignored, because flush had committed ${flushed}`,
       );
     if (amount * held <= 0n) return undefined;
-    const hold = { name, id: randomId(), retention: JOB_RETENTION_MS };
-    const now = performance.now();
+    const hold = { name, id: randomId(this.#clock), retention: JOB_RETENTION_MS };
+    const now = this.#clock.monotonic();
     const rest = { hold, amount, keptUntil: now + JOB_RETENTION_MS, unplaced: this.#bounds?.get(name) };
     return this.#settlements.settle(rest, { dueAt: now + HOLD_TTL_MS });
   }
@@ -188,7 +194,7 @@ export async function withHolds<T>(
 }
 
 async function acquire(
-  { holds, settlements }: JobContext,
+  { clock, holds, settlements }: JobContext,
   { names, send }: Placement<Hold | Hold[]>,
   { id, ttl = HOLD_TTL_MS, retention }: WithHoldsOptions,
 ): Promise<Lease[]> {
@@ -201,10 +207,10 @@ async function acquire(
   }
   let placedId: string | undefined;
   try {
-    const { result, ...timing } = await timed(send);
+    const { result, ...timing } = await timed(clock, send);
     const placed = [result].flat();
     placedId = placed[0]?.id ?? '';
-    const leases = placed.map((hold) => new Lease(holds, hold, millisecondsOf(ttl), timing));
+    const leases = placed.map((hold) => new Lease(clock, holds, hold, millisecondsOf(ttl), timing));
     // With the caller's ID, the holds may be older ones that are about to expire.
     if (id !== undefined || leases[0]?.needsExtension) await renew(leases, placedId);
     return leases;
@@ -217,17 +223,30 @@ async function acquire(
       settlements.release({ name, id: orphanId, retention }, placedId ? 'placed' : 'in doubt');
     if (!(error instanceof Unknown)) throw error;
     // A retry with the orphan's ID would lose its hold to the void.
-    throw new Unknown(error.message, randomId(), error.cause as QuorateError | undefined);
+    throw new Unknown(error.message, randomId(clock), error.cause as QuorateError | undefined);
   }
 }
 
-const log = throttledLog();
+/** All clients of a process share one log, because an application may create a client for each request. */
+const logs = new WeakMap<Clock, Log>();
+
+function log(clock: Clock, kind: string, line: string): void {
+  const shared = logs.get(clock) ?? throttledLog(clock);
+  logs.set(clock, shared);
+  shared(kind, line);
+}
 
 /** An exception would crash an application whose stream calls back once more after it was canceled. */
-function logIfLost(amount: Integer, names: readonly string[], settled: readonly Placed[]): void {
+function logIfLost(
+  clock: Clock,
+  amount: Integer,
+  names: readonly string[],
+  settled: readonly Placed[],
+): void {
   const hold = settled.find((one) => names.includes(one.name) && `${one.amount}` !== `${amount}`);
   if (hold === undefined) return;
   log(
+    clock,
     'late report',
     `report(${amount}) for ${show(hold.name)} was ignored, because the function had ended with an amount of ${hold.amount}. ` +
       'If it streams a response, it must wait for the end of the stream.',

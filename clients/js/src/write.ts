@@ -1,4 +1,5 @@
 /** One write request, and the calls that are waiting for it. */
+import type { Clock, Timer } from './clock.ts';
 import { NotCounted, QuorateError, Unknown } from './errors.ts';
 import { PLAN_UNKNOWN, type Reply, type Request } from './reply.ts';
 
@@ -35,7 +36,7 @@ export interface Target extends Omit<Request, 'body' | 'key' | 'sequence'> {
  * whenever another write of its lane succeeds. It doesn't count as a pending call, because the running jobs bound such writes.
  */
 export interface Schedule {
-  /** When it should be sent at the latest, on the `performance.now()` clock. */
+  /** When it should be sent at the latest, on the monotonic clock. */
   readonly dueAt: number;
   /** Asked when it leaves the queue. */
   readonly isCanceled?: () => boolean;
@@ -55,7 +56,7 @@ interface Call {
   readonly resolve: (share: Share) => void;
   readonly reject: (error: Error) => void;
   /** Null once the call has ended. */
-  timer: ReturnType<typeof setTimeout> | null;
+  timer: Timer | null;
 }
 
 /** What the writes of a lane share. */
@@ -68,6 +69,7 @@ const CANCELED = new Error('the write was canceled');
 
 export class Write {
   readonly target: Target;
+  readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #pending: Pending;
   /** In order of arrival. Some may have ended. None joins after `seal`, so `#sent` can be the same array. */
@@ -78,7 +80,7 @@ export class Write {
   #sent: readonly Call[] = [];
   /** The sum of the calls that the request includes or, before `seal`, of all that have joined. */
   sum = 0n;
-  /** When the last call times out, on the `performance.now()` clock. */
+  /** When the last call times out, on the monotonic clock. */
   deadline = 0;
   /** If set, its attempts take their place in a backlog as of this time, on the same clock. */
   queuedAt: number | undefined = undefined;
@@ -89,20 +91,31 @@ export class Write {
   /** The error code of the latest attempt. */
   code = 'no-response';
 
-  constructor(target: Target, timeoutMs: number, pending: Pending = { calls: 0, succeededAt: 0 }) {
+  constructor(
+    clock: Clock,
+    target: Target,
+    timeoutMs: number,
+    pending: Pending = { calls: 0, succeededAt: 0 },
+  ) {
+    this.#clock = clock;
     this.#pending = pending;
     this.target = target;
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Adds a call that began at `since`, on the `performance.now()` clock. Must not be used after `seal`. */
+  /** Adds a call that began at `since`, on the monotonic clock. Must not be used after `seal`. */
   join(amount: bigint, since?: number): Promise<Share> {
     this.sum += amount;
-    const now = performance.now();
+    const now = this.#clock.monotonic();
     const left = Math.max(0, this.#timeoutMs - Math.floor(now - (since ?? now)));
     this.deadline = now + left;
     return new Promise((resolve, reject) => {
-      const call: Call = { amount, resolve, reject, timer: setTimeout(() => this.#timeOut(call), left) };
+      const call: Call = {
+        amount,
+        resolve,
+        reject,
+        timer: this.#clock.setTimeout(() => this.#timeOut(call), left),
+      };
       if (this.#waiting === 0) this.#calls = [call];
       else this.#calls.push(call);
       this.#waiting += 1;
@@ -125,7 +138,7 @@ export class Write {
   /** Returns false if the call has already ended. */
   #end(call: Call): boolean {
     if (call.timer === null) return false;
-    clearTimeout(call.timer);
+    this.#clock.clear(call.timer);
     call.timer = null;
     this.#waiting -= 1;
     if (!this.target.schedule) this.#pending.calls -= 1;
@@ -156,7 +169,7 @@ export class Write {
   }
 
   succeeded(reply: Reply): void {
-    this.#pending.succeededAt = performance.now();
+    this.#pending.succeededAt = this.#clock.monotonic();
     let later = this.sum;
     for (const call of this.#sent) {
       later -= call.amount;
@@ -180,9 +193,9 @@ export class Write {
 
   #timeOut(call: Call): void {
     this.#renewDeadline();
-    const left = this.deadline - performance.now();
+    const left = this.deadline - this.#clock.monotonic();
     if (this.target.schedule && left > 0) {
-      call.timer = setTimeout(() => this.#timeOut(call), left);
+      call.timer = this.#clock.setTimeout(() => this.#timeOut(call), left);
       return;
     }
     this.#end(call);

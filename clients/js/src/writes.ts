@@ -1,6 +1,7 @@
 /** Sums and sends writes, retrying each across the nodes until its outcome is known. */
 
 import { allowanceOf } from './allowance.ts';
+import type { Clock } from './clock.ts';
 import { retryContention } from './contention.ts';
 import {
   Blocked,
@@ -39,14 +40,15 @@ const LARGEST_SUM = 10n ** BigInt(MAX_DIGITS) - 1n;
 const SPLIT = new Error('the sum was split');
 
 export class Writes {
+  readonly #clock: Clock;
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
   readonly #onNotice: OnNotice | undefined;
-  readonly #keys = new Keys();
+  readonly #keys: Keys;
   /** Sums that have not been sent yet, by target. */
   readonly #open = new Map<string, Write>();
   /** Each target has one sum in flight at a time. */
-  readonly #sums = new Queues(1);
+  readonly #sums: Queues;
   readonly #ordinary: Lane;
   readonly #urgent: Lane;
   /** They wait for urgent writes, which must not delay the ordinary ones. */
@@ -59,17 +61,21 @@ export class Writes {
   readonly #plain = new RecentSet<[name: string]>(MAX_GOVERNED);
 
   constructor(nodes: Nodes, timeoutMs: number, onNotice?: OnNotice) {
+    const { clock } = nodes;
+    this.#clock = clock;
     this.#onNotice = onNotice;
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
-    this.#ordinary = new Lane(timeoutMs);
-    this.#urgent = new Lane(timeoutMs);
-    this.#newHolds = new Lane(timeoutMs);
+    this.#keys = new Keys(clock);
+    this.#sums = new Queues(clock, 1);
+    this.#ordinary = new Lane(clock, timeoutMs);
+    this.#urgent = new Lane(clock, timeoutMs);
+    this.#newHolds = new Lane(clock, timeoutMs);
   }
 
   /** Adds an amount without bounds of its own. Unless the counter is under a policy, it may share a request with others. */
   async sum(target: Target, amount: bigint): Promise<Share> {
-    const since = performance.now();
+    const since = this.#clock.monotonic();
     try {
       if (!this.#governed.has(target.name)) {
         const share = await this.#combine(target, amount);
@@ -89,13 +95,13 @@ export class Writes {
   }
 
   /** Adds an amount in a request of its own. */
-  add(target: Target, amount: bigint, since = performance.now()): Promise<Reply> {
+  add(target: Target, amount: bigint, since = this.#clock.monotonic()): Promise<Reply> {
     return this.uncontended(target.mayRepeat, () => this.one(target, `${amount}`, since), since);
   }
 
   /** Has `send` start over after contention, with a new key, unless the caller chose the key. */
   uncontended<T>(isKeyChosen: boolean, send: () => Promise<T>, since: number): Promise<T> {
-    return isKeyChosen ? send() : retryContention(since + this.#timeoutMs, send);
+    return isKeyChosen ? send() : retryContention(this.#clock, since + this.#timeoutMs, send);
   }
 
   /** While one request is in flight, later amounts with the same target are summed. */
@@ -146,7 +152,7 @@ export class Writes {
 
   /** Distinguishes a backlog from an outage after a timeout. Recent writes count too, because a probe can time out at a busy node. */
   async isClusterUp(): Promise<boolean> {
-    const since = performance.now() - this.#timeoutMs / 2;
+    const since = this.#clock.monotonic() - this.#timeoutMs / 2;
     const lanes = [this.#ordinary, this.#urgent, this.#newHolds];
     return (await this.#nodes.isAnyReady()) || lanes.some(({ succeededAt }) => succeededAt > since);
   }
@@ -159,7 +165,7 @@ export class Writes {
   }
 
   #writeTo(target: Target): Write {
-    return new Write(target, this.#timeoutMs, this.#laneOf(target));
+    return new Write(this.#clock, target, this.#timeoutMs, this.#laneOf(target));
   }
 
   /** Throws unless another call may wait. */
@@ -193,12 +199,13 @@ export class Writes {
    */
   #inSlot(write: Write, slots: Queues, urgent: Queues, name: string, task: () => Promise<void>) {
     const { isUrgent, isNewHold, schedule } = write.target;
-    if (!isNewHold) return () => slots.run(name, task, isUrgent ? (schedule?.dueAt ?? performance.now()) : 0);
+    if (!isNewHold)
+      return () => slots.run(name, task, isUrgent ? (schedule?.dueAt ?? this.#clock.monotonic()) : 0);
     return () =>
       slots.run(name, async () => {
         // A needless await would make it miss the batch of this tick.
         while (write.isAwaited && urgent.isFull(name)) {
-          const since = performance.now();
+          const since = this.#clock.monotonic();
           await urgent.run(name, async () => {}, Infinity);
           if (this.#urgent.overdueAt <= since) break;
         }
@@ -208,7 +215,7 @@ export class Writes {
 
   #sendSum(id: string, write: Write): Promise<void> {
     // The previous sum may be in a node's backlog, and these calls have no time to wait for that twice.
-    if (this.#sums.has(id)) write.queuedAt = performance.now();
+    if (this.#sums.has(id)) write.queuedAt = this.#clock.monotonic();
     // A request without a key stays at a slow node, so the next sum doesn't wait for it.
     const send = (startNext: () => void) =>
       this.#enqueue(write, async () => {
@@ -241,8 +248,8 @@ export class Writes {
       const isRetryInDoubt = write.isInDoubt;
       write.isInDoubt = true;
       target.onSend?.();
-      if (target.schedule && performance.now() > target.schedule.dueAt)
-        this.#urgent.overdueAt = performance.now();
+      if (target.schedule && this.#clock.monotonic() > target.schedule.dueAt)
+        this.#urgent.overdueAt = this.#clock.monotonic();
       return requestOf(
         isRetryInDoubt && target.hasBriefKey ? withFullRetention(target) : target,
         body(),

@@ -4,6 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Nodes } from '../../../clients/js/src/nodes.ts';
+import { SYSTEM_CLOCK } from '../../base/clock.ts';
 import { loopbackHint } from './advice.ts';
 import {
   fetchNode,
@@ -53,6 +54,7 @@ export async function probe(node: Target, signal?: AbortSignal): Promise<NodePro
 /** The npm client's view of `targets`. */
 export function nodesOf(targets: Targets): Nodes {
   return new Nodes(
+    SYSTEM_CLOCK,
     targets.map((one) => urlOf(one)),
     NODE_TIMEOUT_MS,
     fetchNode,
