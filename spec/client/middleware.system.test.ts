@@ -136,7 +136,7 @@ const FRAMEWORKS: Readonly<Record<string, Start>> = {
   Koa(t, { middleware }, all, handle) {
     const app = Object.assign(new Koa(), { silent: true });
     for (const one of all)
-      app.use(middleware.koa({ ...shared(one), name: (ctx) => one.name(ctx.get('customer')) }));
+      app.use(middleware.koa({ ...shared(one), name: (ctx) => one.name(ctx.get('customer') as string) }));
     app.use(async (ctx) => {
       const { status, body } = await handle();
       [ctx.status, ctx.body] = [status, streamOf(body)];

@@ -98,7 +98,7 @@ const FRAMEWORKS: Readonly<Record<string, () => Promise<RequestListener>>> = {
       const { status, headers, body } = await answer(ctx.path, ctx.headers.gate);
       ctx.body = body ? Readable.from(body) : '';
       ctx.status = status;
-      ctx.set(headers);
+      ctx.set(headers as Record<string, string>);
     });
     return app.callback();
   },

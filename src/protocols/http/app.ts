@@ -138,7 +138,7 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
     } catch (error) {
       // A body that arrived with the headers isn't parsed yet, and responding before that would close the connection.
       await Promise.resolve();
-      const head = { ...headOf(ctx.req), isKeyed: ctx.state.isKeyed };
+      const head = { ...headOf(ctx.req), isKeyed: ctx.state.isKeyed === true };
       const response = failedRequest(error, head, onError);
       head.route?.onProblem?.(app, response);
       respond(ctx, response, clock);
@@ -150,7 +150,7 @@ function createKoa(app: App, browsers: BrowserOptions, options: AppOptions): Koa
     const isPublic =
       path.startsWith('/peer/') || routesAt(path).some(({ permission }) => permission === 'public');
     if (!isPublic) requireClient(app.authenticator, headers.authorization, isRead(method), ctx.req.socket);
-    const matched: Router['stack'] = ctx.matched ?? [];
+    const { matched = [] } = ctx as { matched?: Router['stack'] };
     const ofPeers = matched.flatMap((layer) => layer.methods);
     respond(ctx, unrouted(method, path, ofPeers), clock);
   });

@@ -91,7 +91,7 @@ export function formOfContent(method: string | undefined, type = ''): Form {
 
 export function respond(ctx: Context, response: HttpResponse, clock: Clock): void {
   const { method, headers } = ctx.req;
-  const form = response.form ?? preferredForm(headers.accept) ?? ctx.state.form;
+  const form = response.form ?? preferredForm(headers.accept) ?? (ctx.state.form as Form | undefined);
   ctx.respond = false;
   sendResponse(ctx.req, ctx.res, response, form ?? formOfContent(method, headers['content-type']), clock);
 }

@@ -145,7 +145,7 @@ export async function streamSnapshot(
     response.end();
   } catch (error) {
     response.destroy();
-    ctx.app.emit('error', error);
+    ctx.app.emit('error', error as Error);
   } finally {
     clock.clear(deadline);
     snapshot.close();

@@ -172,7 +172,7 @@ async function verdictOn({ app }: Call, ctx: Context, selection: Selection, repo
     report.close();
     if (error instanceof HttpProblem) throw error;
     // Another node may be able to read what this one can't.
-    ctx.app.emit('error', error);
+    ctx.app.emit('error', error as Error);
     throw new HttpProblem('unavailable', 'this node could not read its usage history');
   }
 }
