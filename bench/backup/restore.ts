@@ -2,6 +2,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
+import { SYSTEM_CLOCK } from '../../src/base/clock.ts';
 import { compareNames } from '../../src/consensus/register/name-order.ts';
 import { pathOf } from '../../src/service/backup/archive/archive.ts';
 import { openArchive } from '../../src/service/backup/archive/open.ts';
@@ -83,7 +84,12 @@ async function writeChain(
   for (let at = 0; at < FILES; at += 1) {
     const count = Math.floor((keys * (at + 1)) / FILES) - Math.floor((keys * at) / FILES);
     const records = recordsOf(customers, at + 1, count, samples);
-    const provenance = { consistency: 'linearizable', source: 'bench', previous } as const;
+    const provenance = {
+      consistency: 'linearizable',
+      source: 'bench',
+      previous,
+      clock: SYSTEM_CLOCK,
+    } as const;
     const file = writeBackup(provenance, { ...backup, records }, async () => {});
     let [text, next] = ['', await file.next()];
     for (; next.done !== true; next = await file.next()) text += next.value;

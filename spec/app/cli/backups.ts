@@ -9,13 +9,14 @@ import {
   type EntryRecord,
   isEntry,
 } from '../../../src/service/backup/records.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { exported } from '../../protocols/http/harness.ts';
 import { parsed } from '../../service/backup/parsed.ts';
 
 /** The content of a backup file. `records` must be in the order of the file. */
 export async function backupOf(records: readonly BackupRecord[], horizon = 0): Promise<string> {
   const file = writeBackup(
-    { consistency: 'linearizable', source: 'test' },
+    { consistency: 'linearizable', source: 'test', clock: new FakeClock() },
     exported(records, { horizon }),
     async () => {},
   );

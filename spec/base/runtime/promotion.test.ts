@@ -9,6 +9,7 @@ import { Watchdog } from '../../../src/consensus/store/watchdog.ts';
 import { UNBOUNDED } from '../../../src/counter/limits/bounds.ts';
 import { slotToken } from '../../../src/service/api/slot.ts';
 import { Activity } from '../../../src/service/statistics/activity.ts';
+import { FakeClock } from '../../fake-clock.ts';
 
 for (const flag of ['--expose-gc', ...v8Flags(2)]) setFlagsFromString(flag);
 const collect: NodeJS.GCFunction = runInNewContext('gc');
@@ -36,7 +37,7 @@ async function bytesPerRequest(request: (id: number) => unknown): Promise<number
 
 const activity = new Activity();
 const names = new NameMap<number>();
-const watchdog = new Watchdog(600_000, () => new Error());
+const watchdog = new Watchdog(600_000, new FakeClock(), () => new Error());
 
 for (const [what, request] of Object.entries<(id: number) => unknown>({
   "a write's statistics": (id) => activity.record(id.toFixed(), 1, 0, { ...UNBOUNDED, max: BigInt(id) }),

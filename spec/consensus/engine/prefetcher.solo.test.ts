@@ -3,6 +3,7 @@ import { MAX_PARKED_KEYS, PREFETCH_TIMEOUT_TICKS } from '../../../src/consensus/
 import { PageFaults } from '../../../src/consensus/store/lmdb/page-faults.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
 import { keyed } from '../../counter/batches.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { commitPoints, names, write } from '../sync/steps.ts';
 import { TestCluster } from './test-cluster.ts';
 
@@ -122,15 +123,13 @@ test('a hung disk delays a bounded number of requests for a bounded time', (t) =
 });
 
 test('a few page faults do not make a store cold, however rarely it reads the data file', (t) => {
-  let [count, now] = [0, 0];
-  const faults = new PageFaults(
-    () => count,
-    () => now,
-  );
+  const clock = new FakeClock();
+  let count = 0;
+  const faults = new PageFaults(clock, () => count);
   for (let read = 0; read < 1_000; read += 1) {
     // One path from the root to a leaf, which the kernel has reclaimed because it was idle.
     if (read % 50 === 0) count += 3;
-    now += 100;
+    clock.advance(100);
     faults.read();
     if (faults.isCold) return t.fail(`cold after ${read} reads`);
   }
@@ -138,15 +137,13 @@ test('a few page faults do not make a store cold, however rarely it reads the da
 });
 
 test('a store is cold while its reads come with page faults, and for a while after that', (t) => {
-  let [count, now] = [1_000, 0];
-  const faults = new PageFaults(
-    () => count,
-    () => now,
-  );
+  const clock = new FakeClock();
+  let count = 1_000;
+  const faults = new PageFaults(clock, () => count);
   const isColdAfter = (reads: number, faultsPerRead: number) => {
     for (let left = reads; left > 0; left -= 1) {
       count += faultsPerRead;
-      now += 1;
+      clock.advance(1);
       faults.read();
     }
     return faults.isCold;

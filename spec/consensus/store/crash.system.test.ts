@@ -1,10 +1,9 @@
 import test from 'ava';
 import { JOURNAL_BYTES } from '../../../src/consensus/store/journal/journal.ts';
-import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
-import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { kill, lines, start } from './programs/child.ts';
 import { allAbove, idOf, pending, sharedAt } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
+import { openTestStore } from './test-store.ts';
 
 /** A small journal checkpoints every few writes, so most kills interrupt a checkpoint. */
 const stores = [
@@ -30,7 +29,7 @@ for (const { durability, journalBytes } of stores) {
       await kill(child);
       incarnation += 2;
 
-      const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability, journalBytes });
+      const store = await openTestStore({ directory, durability, journalBytes });
       t.is(store.incarnation, incarnation, 'one for the killed process, one for this open');
       const slots = ['a', 'b', 'c'].map((name) => store.load(name)?.register.vote?.slot ?? 0);
       const [slot = 0] = slots;

@@ -12,7 +12,6 @@ import type { State } from '../../../src/consensus/register/state.ts';
 import { NAMES_PER_GENERATION } from '../../../src/consensus/store/generations/rows.ts';
 import { GROWTH, JOURNAL_BYTES } from '../../../src/consensus/store/journal/journal.ts';
 import { Writer } from '../../../src/consensus/store/lmdb/writer.ts';
-import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import {
   type CounterRegister,
   entryKey,
@@ -49,7 +48,9 @@ import {
   vote,
   writeOf,
 } from './samples.ts';
+import { storeClock } from './store-clock.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
+import { openTestStore } from './test-store.ts';
 
 /** With a one-byte journal, every write starts a new generation. */
 const journals = [
@@ -62,7 +63,7 @@ for (const { durability, journalBytes } of journals) {
   storeContract(`lmdb, durability ${durability}, ${journalBytes}-byte journal`, async () => {
     const directory = await createDirectory();
     return {
-      open: () => openLmdbStore({ machine: COUNTER_MACHINE, directory, durability, journalBytes }),
+      open: () => openTestStore({ directory, durability, journalBytes }),
       remove: () => rm(directory, { recursive: true, force: true }),
     };
   });
@@ -158,8 +159,7 @@ test('LmdbStore matches MemoryStore after any sequence of writes, checkpoints an
     fc.property(allSteps, fc.constantFrom(1, 1_000, 4_000, JOURNAL_BYTES), async (steps, journalBytes) => {
       const directory = await createDirectory();
       const memory = new MemoryStore(new MemoryDisk(COUNTER_MACHINE, 'a store'));
-      const open = () =>
-        openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes });
+      const open = () => openTestStore({ directory, durability: 'process', journalBytes });
       let lmdb = await open();
       try {
         const sent: Run[] = [];
@@ -232,8 +232,7 @@ test('LmdbStore matches MemoryStore after any sequence of writes, checkpoints an
 
 test('above needs no scan for a recent ID, even right after a checkpoint or a restart', async (t) => {
   const directory = await temporaryDirectory(t);
-  const open = () =>
-    openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes: 1 });
+  const open = () => openTestStore({ directory, durability: 'process', journalBytes: 1 });
   const store = await open();
   await persist(store, writeOf(...NAMES.map((counter) => counterWrite(counter, chosen(1)))));
   const recent = [counterWrite('z', chosen(3))];
@@ -252,7 +251,7 @@ test('above needs no scan for a recent ID, even right after a checkpoint or a re
 
 test('purging counters that never reached LMDB starts no checkpoint', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process' });
+  const store = await openTestStore({ directory, durability: 'process' });
   const names = Array.from({ length: 2_000 }, (_, at) => `c${at}`);
   await persist(store, writeOf(...names.map((counter) => counterWrite(counter, chosen(1)))));
   await persist(store, writeOf(...names.map(deletion)));
@@ -273,8 +272,7 @@ test('a checkpoint that falls behind delays many writes a little, and none for m
   );
   const slowed = mock.getter(Writer.prototype, 'rowsPerCopy', () => 1);
   for (const each of [counted, slowed]) t.teardown(() => each.mock.restore());
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
+  const store = await openTestStore({
     directory: await temporaryDirectory(t),
     durability: 'process',
     journalBytes: 131_072,
@@ -296,12 +294,7 @@ test('a checkpoint that falls behind delays many writes a little, and none for m
 
 fullTest('a generation ends after a number of names, although the journal is not full', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory,
-    durability: 'process',
-    journalBytes: 4 * JOURNAL_BYTES,
-  });
+  const store = await openTestStore({ directory, durability: 'process', journalBytes: 4 * JOURNAL_BYTES });
   // These take less than half of a journal file, and don't count as tombstones of registers.
   const allPending = Array.from({ length: NAMES_PER_GENERATION }, (_, at) => ({
     counter: `c${at}`,
@@ -318,11 +311,9 @@ for (const [load, elapsedMs, generation] of [
 ] as const)
   test(`once its rows take several megabytes, ${load}`, async (t) => {
     const directory = await temporaryDirectory(t);
-    let now = performance.now();
-    const clock = mock.method(performance, 'now', () => now);
-    t.teardown(() => clock.mock.restore());
-    const store = await openLmdbStore({
-      machine: COUNTER_MACHINE,
+    const clock = storeClock();
+    const store = await openTestStore({
+      clock,
       directory,
       durability: 'process',
       journalBytes: 8 * JOURNAL_BYTES,
@@ -331,7 +322,7 @@ for (const [load, elapsedMs, generation] of [
       counter: `${at}`.padEnd(500, '.'),
       pending: null,
     }));
-    now += elapsedMs;
+    clock.skip(elapsedMs);
     await persist(store, { ...writeOf(), allPending });
     await store.close();
     t.is((await readFile(`${directory}/journal-1`)).readUInt32BE(8), generation);
@@ -343,12 +334,7 @@ needing({ [MAPS]: existsSync(MAPS) }, test)(
   'the data file is mapped only once, even as it grows',
   async (t) => {
     const directory = await temporaryDirectory(t);
-    const store = await openLmdbStore({
-      machine: COUNTER_MACHINE,
-      directory,
-      durability: 'process',
-      journalBytes: 1,
-    });
+    const store = await openTestStore({ directory, durability: 'process', journalBytes: 1 });
     t.teardown(() => store.close());
     const maps = async () => {
       const lines = (await readFile(MAPS, 'utf8')).split('\n');
@@ -364,16 +350,15 @@ needing({ [MAPS]: existsSync(MAPS) }, test)(
 
 test('a restart replays only the end of a checkpointed generation, and still finds every vote', async (t) => {
   const small = {
-    machine: COUNTER_MACHINE,
     directory: await temporaryDirectory(t),
     durability: 'process',
     journalBytes: 6_000_000,
   } as const;
   const large = (slot: number) => writeOf(counterWrite(`c${slot}`, chosen(slot, 1n << 4_000_000n)));
-  const store = await openLmdbStore(small);
+  const store = await openTestStore(small);
   for (let slot = 1; slot <= 20; slot += 1) await persist(store, large(slot));
   await store.close();
-  const reopened = await openLmdbStore(small);
+  const reopened = await openTestStore(small);
   t.teardown(() => reopened.close());
   for (let slot = 1; slot <= 20; slot += 3) {
     const { registers } = reopened.above(chosen(slot, 0n).chosen, null, 100);
@@ -386,13 +371,8 @@ test('the journal has each state of a voter once', async (t) => {
   const wrote = (_: number, more: number) => {
     bytes += more;
   };
-  const options = {
-    machine: COUNTER_MACHINE,
-    directory: await temporaryDirectory(t),
-    durability: 'process',
-    wrote,
-  } as const;
-  const store = await openLmdbStore(options);
+  const options = { directory: await temporaryDirectory(t), durability: 'process', wrote } as const;
+  const store = await openTestStore(options);
   const STATE_BYTES = 10_000;
   const long = (slot: number) => vote(slot, 1n << BigInt(4 * STATE_BYTES));
   for (let from = 0; from < 10; from += 1) {
@@ -403,19 +383,14 @@ test('the journal has each state of a voter once', async (t) => {
   }
   await store.close();
   t.is(Math.round(bytes / STATE_BYTES), 10);
-  const reopened = await openLmdbStore(options);
+  const reopened = await openTestStore(options);
   t.teardown(() => reopened.close());
   t.deepEqual(reopened.load('a')?.register, chosen(10, 1n << BigInt(4 * STATE_BYTES)));
 });
 
 test('votes that are not chosen become records before they take much memory', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory,
-    durability: 'process',
-    journalBytes: 8 * JOURNAL_BYTES,
-  });
+  const store = await openTestStore({ directory, durability: 'process', journalBytes: 8 * JOURNAL_BYTES });
   t.teardown(() => store.close());
   const names = Array.from({ length: 512 }, (_, at) => `c${at}`);
   const { state } = vote(1);
@@ -427,12 +402,7 @@ test('votes that are not chosen become records before they take much memory', as
 
 test('a cold store reads the records that a write replaces on another thread first', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory,
-    durability: 'process',
-    journalBytes: 1,
-  });
+  const store = await openTestStore({ directory, durability: 'process', journalBytes: 1 });
   t.teardown(() => store.close());
   for (const [at, name] of ['old', 'b', 'c', 'recent'].entries())
     await persist(store, choosing(run(at, [name])));
@@ -448,13 +418,12 @@ test('a cold store reads the records that a write replaces on another thread fir
 test('a restart finds a register whose run is before the replayed end of a checkpointed generation', async (t) => {
   const checkpoint = Promise.withResolvers<void>();
   const options = {
-    machine: COUNTER_MACHINE,
     directory: await temporaryDirectory(t),
     durability: 'process',
     journalBytes: 6_000_000 * GROWTH,
     checkpointed: () => checkpoint.resolve(),
   } as const;
-  const store = await openLmdbStore(options);
+  const store = await openTestStore(options);
   const large = (slot: number) => writeOf(counterWrite(`c${slot}`, chosen(slot, 1n << 2_000_000n)));
   const early = run(10, ['a']);
   await persist(store, accepting(early));
@@ -462,7 +431,7 @@ test('a restart finds a register whose run is before the replayed end of a check
   await persist(store, large(14));
   await checkpoint.promise;
   await store.close();
-  const reopened = await openLmdbStore(options);
+  const reopened = await openTestStore(options);
   t.teardown(() => reopened.close());
   t.deepEqual(reopened.load('a')?.register, chosen(11));
   t.deepEqual(
@@ -472,11 +441,9 @@ test('a restart finds a register whose run is before the replayed end of a check
 });
 
 test('both generations end once a burst has been purged and the store is quiet', async (t) => {
-  mock.timers.enable({ apis: ['setInterval'] });
-  t.teardown(() => mock.timers.reset());
-  const events = new EventEmitter();
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
+  const [clock, events] = [storeClock(), new EventEmitter()];
+  const store = await openTestStore({
+    clock,
     directory: await temporaryDirectory(t),
     durability: 'process',
     journalBytes: JOURNAL_BYTES / 4,
@@ -484,7 +451,7 @@ test('both generations end once a burst has been purged and the store is quiet',
   });
   const names = Array.from({ length: 17_000 }, (_, at) => `c${at}`);
   await persist(store, writeOf(counterWrite('kept', chosen(1)), ...names.map(deletion)));
-  mock.timers.tick(10_000);
+  clock.advance(10_000);
   for (const _ of [1, 2]) await once(events, 'checkpoint');
   t.deepEqual(store.names(null, 9), ['kept']);
   await store.close();
@@ -492,8 +459,7 @@ test('both generations end once a burst has been purged and the store is quiet',
 
 test('a prefetch ends whether or not its keys exist, and even if the store is closed', async (t) => {
   const checkpoint = Promise.withResolvers<void>();
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
+  const store = await openTestStore({
     directory: await temporaryDirectory(t),
     durability: 'process',
     journalBytes: 4_096,

@@ -39,7 +39,7 @@ import { type Draw, record, recordEverything, recorded, SimulatedDisk } from './
 import { temporaryDirectory } from './temporary.ts';
 
 recordEverything();
-const { openLmdbStore } = await import('../../../src/consensus/store/lmdb-store.ts');
+const { openTestStore } = await import('./test-store.ts');
 const { DueIndex } = await import('../../../src/consensus/store/tables/due-index.ts');
 const { GROWTH } = await import('../../../src/consensus/store/journal/journal.ts');
 
@@ -52,8 +52,7 @@ const DURABLE: ReadonlySet<string> = new Set(['flushed', 'directory flushed', 'L
 /** Enough counters to make a write span many pages. */
 const MANY = 300;
 
-const reopen = (directory: string) =>
-  openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk', journalBytes: JOURNAL });
+const reopen = (directory: string) => openTestStore({ directory, durability: 'disk', journalBytes: JOURNAL });
 
 function seededRandom(seed: number): Draw {
   let state = seed;
@@ -161,7 +160,6 @@ async function modelOf(writes: readonly StoreWrite[]): Promise<Store> {
 
 for (const { title, next, maxWrites, seed } of WORKLOADS) {
   test(`${title} across kills and power failures, seed ${seed}`, async (t) => {
-    t.timeout(60_000);
     const dropped = mock.method(DueIndex.prototype, 'dropped').mock;
     t.teardown(() => dropped.restore());
     const parent = await temporaryDirectory(t);
@@ -262,11 +260,7 @@ function cutOf(events: ReturnType<typeof recorded>, draw: Draw): number {
 }
 
 test('the journal writes only whole pages, so the kernel never has to read one first', async (t) => {
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory: await temporaryDirectory(t),
-    durability: 'disk',
-  });
+  const store = await openTestStore({ directory: await temporaryDirectory(t), durability: 'disk' });
   recorded();
   for (const bits of [1n, 40_000n, 1n])
     await persist(store, writeOf(counterWrite('a', chosen(1, 1n << bits))));
@@ -278,16 +272,10 @@ test('the journal writes only whole pages, so the kernel never has to read one f
 });
 
 test('no acknowledged write is lost while a nearly full disk shrinks the journal', async (t) => {
-  t.timeout(60_000);
   const MIB = 2 ** 20;
   const parent = await temporaryDirectory(t);
   const open = (name: string) =>
-    openLmdbStore({
-      machine: COUNTER_MACHINE,
-      directory: join(parent, name),
-      durability: 'disk',
-      journalBytes: 3 * MIB * GROWTH,
-    });
+    openTestStore({ directory: join(parent, name), durability: 'disk', journalBytes: 3 * MIB * GROWTH });
   const names = Array.from({ length: 70 }, (_, at) => `c${at}`);
   const halfMebibyte = (slot: number) =>
     writeOf(...names.map((name) => counterWrite(name, chosen(slot, 1n << 64_000n))));

@@ -13,6 +13,7 @@ import {
 import { mergedChain } from '../../../src/service/backup/archive/chain.ts';
 import { writeBackup } from '../../../src/service/backup/file.ts';
 import type { BackupRecord } from '../../../src/service/backup/records.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { parsed } from './parsed.ts';
 
 export class MemoryArchive implements Archive {
@@ -69,7 +70,12 @@ export class ChainWriter {
   /** Resolves with the file's path. */
   async add(time: number, records: Backup, takenBy = time): Promise<string> {
     const backup = { ...records, taken: { from: time, to: takenBy } };
-    const provenance = { consistency: 'linearizable', source: 'test', previous: this.#previous } as const;
+    const provenance = {
+      consistency: 'linearizable',
+      source: 'test',
+      clock: new FakeClock(),
+      previous: this.#previous,
+    } as const;
     const text = (await Array.fromAsync(writeBackup(provenance, backup, async () => {}))).join('');
     this.#previous = JSON.parse(text.slice(text.lastIndexOf('{'))).sha256;
     this.#start ??= time;

@@ -11,6 +11,7 @@ import { isEntry } from '../../../src/service/backup/records.ts';
 import { type Intercept, TestService } from '../../app/node/test-service.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { storeId } from './archives.ts';
 import { parsed } from './parsed.ts';
 
@@ -25,6 +26,8 @@ export interface BackedUpNode {
 
 export class BackedUpCluster {
   readonly cluster = TestCluster.led(NODES);
+  /** For the backups of all nodes. The cluster goes by `time`. */
+  readonly clock = new FakeClock();
   /** Each line is the level, the event and the reason. */
   readonly log: string[] = [];
   intercept: Intercept = (call) => call.proceed();
@@ -81,6 +84,7 @@ export class BackedUpCluster {
       location: 'test',
       directory,
       localPaths: [],
+      clock: this.clock,
       interval: 60_000,
       retention: 3_600_000,
       log: (level, event, { reason = '' } = {}) => void this.log.push(`${level} ${event} ${reason}`.trim()),

@@ -5,9 +5,9 @@ import test from 'ava';
 import { type Chain, chainsOf } from '../../../src/service/backup/archive/archive.ts';
 import { seemsIntact } from '../../../src/service/backup/archive/chain.ts';
 import { ChangedRows } from '../../../src/service/backup/changes.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
 import { chosen, counterWrite, writeOf } from '../../consensus/store/samples.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
+import { until } from '../../until.ts';
 import { MemoryArchive, storeId } from './archives.ts';
 import { BackedUpCluster, restoredFrom } from './backed-up.ts';
 
@@ -171,9 +171,9 @@ test('the current chain gets its files while the full file of the next one is be
   t.deepEqual(await lengthsIn(archive), [4]);
   opened.resolve();
   archive.gate = (path) => (isFullFile(path) ? new Promise(() => {}) : undefined);
-  await eventually('the next chain takes over', async () => {
+  await until(async () => {
     await storeFile();
-    return ((await lengthsIn(archive))[1] ?? 0) > 2 || null;
+    return ((await lengthsIn(archive))[1] ?? 0) > 2;
   });
   for (const path of archive.files.keys()) if (path.includes('T000000.001Z/')) archive.files.delete(path);
   t.deepEqual([...((await restoredFrom(archive))?.keys() ?? [])], ['first', 'x', 'y']);
@@ -182,24 +182,49 @@ test('the current chain gets its files while the full file of the next one is be
 test('a chain ends by its age, and not after a fixed number of files', async (t) => {
   const archive = new MemoryArchive();
   const nodes = await BackedUpCluster.start(t, { archive });
-  const now = performance.now.bind(performance);
-  let skipped = 0;
-  const clock = mock.method(performance, 'now', () => now() + skipped);
-  t.teardown(() => clock.mock.restore());
-  for (; skipped < 400 * 10_000; skipped += 10_000) await nodes.node('a').storeFile();
+  for (let file = 0; file < 400; file += 1) {
+    await nodes.node('a').storeFile();
+    nodes.clock.advance(10_000);
+  }
   t.deepEqual(await lengthsIn(archive), [400]);
-  skipped = 6 * HOUR + 1_000;
+  nodes.clock.advance(6 * HOUR - 400 * 10_000);
   await nodes.node('a').storeFile();
-  await eventually('a second chain starts', async () => (await chainsOf(archive, A))[1] ?? null);
+  await until(async () => (await chainsOf(archive, A))[1]);
   t.is(nodes.node('a').backup.health.error, null);
 });
 
 test('a node without a majority reports the files that it skips', async (t) => {
-  const nodes = await BackedUpCluster.start(t, { archive: new MemoryArchive(), interval: 10 });
+  const nodes = await BackedUpCluster.start(t, { archive: new MemoryArchive() });
   const { backup, source } = nodes.node('a');
   nodes.cluster.isolate('a');
   void backup.run(source);
-  await eventually('two files are skipped', async () => backup.health.failures > 1 || null);
+  await until(() => nodes.clock.pending[0] === 250);
+  for (const skipped of [1, 2]) {
+    await nodes.clock.elapse(60_000);
+    t.is(backup.health.failures, skipped);
+  }
   t.regex(backup.health.error ?? '', /^no snapshot could be taken: no majority/);
   t.regex(nodes.log.join('\n'), /^warn backup failed no snapshot/);
+});
+
+test('a location that takes no data is reported after 10 s, and so is each file that is skipped for it', async (t) => {
+  const archive = new GatedArchive();
+  const nodes = await BackedUpCluster.start(t, { archive });
+  const { storeFile, backup } = nodes.node('a');
+  const [reached, opened] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  archive.gate = () => {
+    reached.resolve();
+    return opened.promise;
+  };
+  const stored = storeFile();
+  await reached.promise;
+  nodes.clock.advance(9_999);
+  t.is(backup.health.error, null);
+  nodes.clock.advance(1);
+  t.regex(backup.health.error ?? '', /has taken no data for 10 s/);
+  nodes.clock.advance(110_000);
+  t.is(backup.health.failures, 3);
+  opened.resolve();
+  t.true(await stored);
+  t.like(backup.health, { error: null, age: 120 });
 });

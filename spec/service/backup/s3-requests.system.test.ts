@@ -6,9 +6,9 @@ import { createServer, request } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { pipeline, Readable } from 'node:stream';
-import { mock } from 'node:test';
 import { S3Client } from '@aws-sdk/client-s3';
 import test, { type ExecutionContext } from 'ava';
+import { SYSTEM_CLOCK } from '../../../src/base/clock.ts';
 import type { Archive, Patience } from '../../../src/service/backup/archive/archive.ts';
 import { connectionsFor } from '../../../src/service/backup/archive/bucket/connections.ts';
 import { whyDeletedFilesStay } from '../../../src/service/backup/archive/bucket/versions.ts';
@@ -18,6 +18,7 @@ import { CREDENTIALS, hasSeaweedFs, ROTATED, S3Server, useEnvironment } from '..
 import { eventually, freePorts } from '../../../testbed/cluster/processes.ts';
 import { authority, identity } from '../../base/security/credentials.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { needing } from '../../needs.ts';
 import { failure, SLOW_DOWN, StrictBucket } from './strict-bucket.ts';
 
@@ -37,6 +38,9 @@ async function closing(t: ExecutionContext, opening: Archive | Promise<Archive>)
   t.teardown(() => archive.close());
   return archive;
 }
+
+/** Retries follow at once, and take no time. */
+const withoutPauses = () => Object.assign(new FakeClock(), { pause: async () => {} });
 
 const put = (archive: Archive, path: string, content = SMALL) => archive.put(path, Readable.from([content]));
 
@@ -163,7 +167,7 @@ s3Test('each request outlasts the attempts of the SDK, also if its response brea
   const warnings: string[] = [];
   const archive = await closing(
     t,
-    openToRestore(bucket.location, (text) => warnings.push(text)),
+    openToRestore(bucket.location, (text) => warnings.push(text), withoutPauses()),
   );
   for (const fault of [
     SLOW_DOWN,
@@ -183,18 +187,20 @@ s3Test('each request outlasts the attempts of the SDK, also if its response brea
 s3Test('a command retries for minutes, and a node for seconds', async (t) => {
   const bucket = await StrictBucket.start(t, store);
   process.env.AWS_MAX_ATTEMPTS = '1';
+  const clock = withoutPauses();
   const [node, command] = [
-    await closing(t, openArchive(bucket.location)),
     await closing(
       t,
-      openToRestore(bucket.location, () => {}),
+      openArchive(bucket.location, () => {}, clock),
+    ),
+    await closing(
+      t,
+      openToRestore(bucket.location, () => {}, clock),
     ),
   ];
-  let [now, step] = [performance.now(), 0];
-  const clock = mock.method(performance, 'now', () => now);
-  t.teardown(() => clock.mock.restore());
+  let step = 0;
   bucket.intercept = () => {
-    now += step;
+    clock.advance(step);
     return SLOW_DOWN;
   };
   const attemptsOf = async (stepMs: number, send: () => Promise<unknown>) => {
@@ -213,7 +219,7 @@ test('an endpoint that has never responded is given up sooner, and closing ends 
     AWS_MAX_ATTEMPTS: '1',
   });
   const open = (patience: Patience, log = () => {}) =>
-    new BucketArchive('backups', '', { patience, readsFirstVersions: false, log });
+    new BucketArchive('backups', '', { patience, readsFirstVersions: false, log, clock: SYSTEM_CLOCK });
   const forever = { first: Infinity, upload: Infinity, other: Infinity };
   await t.throwsAsync(open({ ...forever, first: 1 }).prepare(), { message: /ECONNREFUSED/ });
   const archive = open(forever, () => archive.close());
@@ -332,13 +338,14 @@ s3Test(
       AWS_ACCESS_KEY_ID: '',
       AWS_SHARED_CREDENTIALS_FILE: file,
     });
-    const archive = await closing(t, openArchive(bucket.location));
-    let now = performance.now();
-    const clock = mock.method(performance, 'now', () => now);
-    t.teardown(() => clock.mock.restore());
+    const clock = new FakeClock();
+    const archive = await closing(
+      t,
+      openArchive(bucket.location, () => {}, clock),
+    );
     const keyAfter = async (text: string, elapsedMs: number) => {
       await writeFile(file, text);
-      now += elapsedMs;
+      clock.advance(elapsedMs);
       await put(archive, 'a');
       return bucket.calls.at(-1)?.accessKeyId;
     };

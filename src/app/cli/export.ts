@@ -7,6 +7,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
+import { SYSTEM_CLOCK } from '../../base/clock.ts';
 import type { StreamedResponse } from '../../base/net/http-client.ts';
 import { makePrivate, PRIVATE_MODE } from '../../base/runtime/private-file.ts';
 import { type Address, foundersOf, syncDirectory } from '../../consensus/index.ts';
@@ -229,6 +230,7 @@ async function fromDirectory(directory: string, output: string | undefined): Pro
       source: directory,
       address: membership?.address,
       damaged: () => damaged,
+      clock: SYSTEM_CLOCK,
     } as const;
     const file = writeBackup(provenance, backup, () => setImmediate());
     return { source: directory, summary: await save(file, output), unreachable: [], stale: stale.names };

@@ -8,6 +8,7 @@
 import { createHash } from 'node:crypto';
 import { pipeline, Readable } from 'node:stream';
 import { createGzip } from 'node:zlib';
+import type { Clock } from '../../base/clock.ts';
 import { EXPORTED_PER_TURN, MAX_SNAPSHOT_AGE_MS } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { nextTurn } from '../../base/overload/turns.ts';
@@ -40,6 +41,7 @@ export interface WriterOptions {
   /** The node's data directory. */
   readonly directory: string;
   readonly log: Log;
+  readonly clock: Clock;
   /** Tests lower these. */
   readonly changedRowsBytes?: number;
   readonly filesPerChain?: number;
@@ -88,7 +90,7 @@ export class ChainWriter {
     const [full, ...others] = this.chain.files;
     if (full === undefined) return false;
     const bytes = others.reduce((sum, { size }) => sum + size, 0);
-    const age = performance.now() - full.at;
+    const age = this.#options.clock.monotonic() - full.at;
     const used = [
       age / CHAIN.age,
       bytes / Math.max(CHAIN.bytes, full.size),
@@ -118,11 +120,12 @@ export class ChainWriter {
 
   /** Stores the next file, and resolves with its compressed size. After a failure, the next file makes up for this one. */
   async write(observer: FileObserver): Promise<number> {
-    const at = performance.now();
+    const { clock } = this.#options;
+    const at = clock.monotonic();
     const changes = this.#changes;
     const backup = await this.#snapshot();
     // As in an export, a slow reader must not keep LMDB from reusing its pages forever. The file then fails.
-    const deadline = setTimeout(backup.close, MAX_SNAPSHOT_AGE_MS).unref();
+    const deadline = clock.setTimeout(backup.close, MAX_SNAPSHOT_AGE_MS).unref();
     try {
       observer.snapshotTaken(backup);
       const time = backup.taken.from;
@@ -135,7 +138,7 @@ export class ChainWriter {
       for (const set of this.#changes.splice(0, changes.length)) set.close();
       return size;
     } finally {
-      clearTimeout(deadline);
+      clock.clear(deadline);
       backup.close();
     }
   }
@@ -180,26 +183,31 @@ export class ChainWriter {
   }
 
   async #upload(backup: Export, observer: FileObserver): Promise<Written> {
-    const { archive, log } = this.#options;
+    const { archive, log, clock } = this.#options;
     const { service, store } = this.#node;
     const { files } = this.chain;
     const [isFull, path, began] = [
       files.length === 0,
       this.chain.pathAt(backup.taken.from),
-      performance.now(),
+      clock.monotonic(),
     ];
     const links = { previous: this.#checksum, listing: isFull ? undefined : fingerprintOf(files) };
-    const provenance = { consistency: 'linearizable', source: service.self ?? store, ...links } as const;
+    const provenance = {
+      consistency: 'linearizable',
+      source: service.self ?? store,
+      clock,
+      ...links,
+    } as const;
     const pace = () => {
       observer.progressed();
-      if (isFull) this.effort = performance.now() - began;
+      if (isFull) this.effort = clock.monotonic() - began;
       return new Promise<void>(nextTurn);
     };
     const file = writeBackup(provenance, backup, pace, () => this.#rowsPerTurn(observer));
     const written = await putFile(archive, path, file, this.#closing.signal);
     this.#checksum = written.sha256;
     const { counters, entries, size: bytes } = written;
-    const fields = { path, counters, entries, bytes, milliseconds: Math.round(performance.now() - began) };
+    const fields = { path, counters, entries, bytes, milliseconds: Math.round(clock.monotonic() - began) };
     if (isFull) log('info', 'full backup stored', fields);
     else log('debug', 'incremental backup stored', fields);
     return written;

@@ -1,4 +1,6 @@
 /** A node's chains: which one takes the next file, when a new one starts, and whether what was stored is still there. */
+
+import type { Clock } from '../../base/clock.ts';
 import { explain } from '../../base/observe/explain.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { throttled } from '../../base/observe/throttle.ts';
@@ -57,6 +59,7 @@ interface Successor {
 /** Calls of the asynchronous methods must not overlap. */
 export class Chains {
   readonly #options: ChainsOptions;
+  readonly #clock: Clock;
   readonly #health: BackupHealth;
   readonly #ledger: BackupLedger;
   readonly #throttledLog: Log;
@@ -66,16 +69,17 @@ export class Chains {
   #failures = 0;
   #isPruning = false;
   #isEnding = false;
-  /** The full files that have failed in a row. Times are on the `performance.now()` clock. */
+  /** The full files that have failed in a row. Times are on the monotonic clock. */
   #rest = { failures: 0, until: 0, reason: '' };
   /** The chain that was checked last, and until when that check stands in for the one before the next file. */
   #checked: { readonly chain: StoredChain; readonly until: number } | null = null;
 
   constructor(options: ChainsOptions, health: BackupHealth, ledger: BackupLedger) {
     this.#options = options;
+    this.#clock = options.clock;
     this.#health = health;
     this.#ledger = ledger;
-    this.#throttledLog = throttled(options.log, { by: ['reason'] });
+    this.#throttledLog = throttled(options.log, { by: ['reason'], clock: options.clock });
   }
 
   applied(write: StoreWrite, horizon: number): void {
@@ -86,7 +90,7 @@ export class Chains {
   /** Checks the chain with the latest backup, and reports a loss. */
   async checkLatest(progress: AttemptObserver): Promise<void> {
     const { chain } = this.#health;
-    const isFresh = this.#checked?.chain === chain && performance.now() < this.#checked.until;
+    const isFresh = this.#checked?.chain === chain && this.#clock.monotonic() < this.#checked.until;
     if (chain !== null && !isFresh) await this.#check(chain, progress);
   }
 
@@ -104,7 +108,7 @@ export class Chains {
     }
     this.#health.succeeded('due');
     await this.#saveLedger();
-    if (this.#current?.isComplete && !this.#isEnding && performance.now() >= this.#rest.until)
+    if (this.#current?.isComplete && !this.#isEnding && this.#clock.monotonic() >= this.#rest.until)
       this.#successor ??= this.#startSuccessor(node);
   }
 
@@ -148,7 +152,7 @@ export class Chains {
     if (current?.canContinue) return current;
     if (current !== null) this.#giveUp(current);
     this.#closing.signal.throwIfAborted();
-    if (performance.now() < this.#rest.until) throw new Error(this.#rest.reason);
+    if (this.#clock.monotonic() < this.#rest.until) throw new Error(this.#rest.reason);
     [this.#current, this.#failures] = [new ChainWriter(node, this.#options), 0];
     return this.#current;
   }
@@ -197,7 +201,7 @@ export class Chains {
 
   #restAfter(writer: ChainWriter, error: unknown): void {
     const failures = Math.min(this.#rest.failures + 1, MAX_RESTS);
-    const until = this.#isEnding ? 0 : performance.now() + failures * writer.effort;
+    const until = this.#isEnding ? 0 : this.#clock.monotonic() + failures * writer.effort;
     this.#rest = { failures, until, reason: explain(error) };
     this.#giveUp(writer);
   }
@@ -210,10 +214,10 @@ export class Chains {
 
   /** Resolves with the damage, if there is any. It is a loss if it has taken a file that was reported as stored. */
   async #check(chain: StoredChain, { progressed }: AttemptObserver): Promise<string | null> {
-    const [began, reported] = [performance.now(), this.#health.time];
+    const [began, reported] = [this.#clock.monotonic(), this.#health.time];
     const damage = await chain.check(this.#options.archive, progressed);
     // On a saturated node, listing a long chain can take longer than the interval.
-    this.#checked = { chain, until: 2 * performance.now() - began };
+    this.#checked = { chain, until: 2 * this.#clock.monotonic() - began };
     const left = chain.latest?.time ?? -Infinity;
     if (damage === null || chain !== this.#health.chain || left >= (reported ?? -Infinity)) return damage;
     this.#health.noteLoss(await this.#describeLoss(chain, damage));

@@ -2,7 +2,6 @@
  * Decides when this node stores a backup file, and reports each one that it misses (docs/internals/state-machine.md,
  * "Continuous backups"). Nodes don't coordinate: each writes its own chains, and so covers the restarts and failures of the others.
  */
-import { setTimeout as pause } from 'node:timers/promises';
 import { explain } from '../../base/observe/explain.ts';
 import type { StoreWrite } from '../../consensus/index.ts';
 import { NotMounted } from './archive/archive.ts';
@@ -49,8 +48,8 @@ export class ContinuousBackup {
 
   private constructor(options: ContinuousOptions) {
     this.#options = options;
-    this.health = new BackupHealth(options.log);
-    this.#ledger = new BackupLedger(options.directory, options.location);
+    this.health = new BackupHealth(options.log, options.clock);
+    this.#ledger = new BackupLedger(options.directory, options.location, options.clock);
     this.#chains = new Chains(options, this.health, this.#ledger);
   }
 
@@ -70,14 +69,14 @@ export class ContinuousBackup {
 
   /** Stores files until the node stops. It never rejects: failures are logged, and reported in `health`. */
   async run(node: Source): Promise<void> {
-    const { interval } = this.#options;
+    const { interval, clock } = this.#options;
     const [retry, grace] = [Math.min(interval, RETRY_MS), Math.max(interval, MIN_DELAY_MS.notReady)];
     this.#node = node;
     await this.checkLocation();
     // The nodes of a new cluster start together. A random first delay spreads their files over the interval.
-    let [dueAt, delay, skippedAt] = [0, interval * Math.random(), performance.now() + grace];
+    let [dueAt, delay, skippedAt] = [0, interval * Math.random(), clock.monotonic() + grace];
     while (this.#state === 'running') {
-      const [now, obstacle] = [performance.now(), this.#obstacleAt(node)];
+      const [now, obstacle] = [clock.monotonic(), this.#obstacleAt(node)];
       if (!obstacle) skippedAt = now + grace;
       if (obstacle === null && now >= dueAt) {
         const isStored = await this.storeFile(node);
@@ -87,9 +86,9 @@ export class ContinuousBackup {
         this.#chains.fellBehind();
         skippedAt = now + interval;
       }
-      const untilDue = dueAt - performance.now();
+      const untilDue = dueAt - clock.monotonic();
       const wait = untilDue > 0 || obstacle === null ? Math.max(0, untilDue) : interval;
-      await pause(Math.min(wait, POLL_MS), null, { ref: false });
+      await clock.pause(Math.min(wait, POLL_MS), { ref: false });
     }
   }
 
@@ -154,12 +153,13 @@ export class ContinuousBackup {
   #try(work: (progress: AttemptObserver) => Promise<void>): Promise<boolean> {
     const attempt = async () => {
       if (this.#state === 'closed') return false;
+      const { interval, clock } = this.#options;
       let isPaused = false;
-      const urgentAt = performance.now() + this.#options.interval / 2;
-      const isUrgent = () => this.#state === 'stopping' || performance.now() > urgentAt;
-      const stall = setTimeout(() => isPaused || this.#failed(STALLED), STALL_MS).unref();
-      const late = Math.max(this.#options.interval, MIN_DELAY_MS.busy);
-      const skips = setInterval(() => this.#failed(this.health.error ?? SKIPPED), late).unref();
+      const urgentAt = clock.monotonic() + interval / 2;
+      const isUrgent = () => this.#state === 'stopping' || clock.monotonic() > urgentAt;
+      const stall = clock.setTimeout(() => isPaused || this.#failed(STALLED), STALL_MS).unref();
+      const late = Math.max(interval, MIN_DELAY_MS.busy);
+      const skips = clock.setInterval(() => this.#failed(this.health.error ?? SKIPPED), late).unref();
       const pauseIf = (paused: boolean) => () => {
         isPaused = paused;
         stall.refresh();
@@ -172,8 +172,8 @@ export class ContinuousBackup {
         this.#chains.fellBehind();
         return false;
       } finally {
-        clearTimeout(stall);
-        clearInterval(skips);
+        clock.clear(stall);
+        clock.clear(skips);
       }
     };
     const result = this.#attempt.then(attempt);

@@ -6,6 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import * as z from 'zod';
 import { present } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
 import { compiled } from '../../base/json.ts';
 import {
   BYTES_PER_PAGE,
@@ -77,6 +78,8 @@ export interface Provenance {
   readonly listing?: string | undefined;
   /** How many times damage has been found so far. Unless it is 0, records may be missing or stale. */
   readonly damaged?: () => number;
+  /** Dates a backup that doesn't say when it was taken. */
+  readonly clock: Clock;
 }
 
 /**
@@ -87,12 +90,12 @@ export interface Provenance {
  * @param rowsPerTurn Returns how many rows to read in the next turn. A turn also ends once its piece has BYTES_PER_PAGE.
  */
 export async function* writeBackup(
-  { damaged = () => 0, ...provenance }: Provenance,
+  { damaged = () => 0, clock, ...provenance }: Provenance,
   { cluster, node, position, horizon, size, records, taken, unresponsive }: Backup & Partial<Export>,
   nextTurn: () => Promise<void>,
   rowsPerTurn = () => EXPORTED_PER_TURN,
 ): AsyncGenerator<string, Trailer> {
-  const createdAt = new Date(taken?.from ?? Date.now()).toISOString();
+  const createdAt = new Date(taken?.from ?? clock.wall()).toISOString();
   const hash = createHash('sha256');
   const totals = { counters: 0, entries: 0 };
   let piece = jsonLine({

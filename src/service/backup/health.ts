@@ -1,4 +1,6 @@
 /** What a node says about its backups. The status, the metrics and the log all come from here, so they agree. */
+
+import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { throttled } from '../../base/observe/throttle.ts';
 import type { BackupStats } from '../statistics/metrics.ts';
@@ -21,15 +23,18 @@ export class BackupHealth implements BackupStats {
   /** The chain with the latest file that was read back, which may be from before a restart. */
   chain: StoredChain | null = null;
   readonly #log: Log;
+  readonly #clock: Clock;
   readonly #throttledLog: Log;
   readonly #errors = new Map<Task, string>();
-  /** On the `performance.now()` clock, like that of the loss. */
-  readonly #startedAt = performance.now();
+  /** On the monotonic clock, like that of the loss. */
+  readonly #startedAt: number;
   #loss: { readonly reason: string; readonly at: number } | null = null;
 
-  constructor(log: Log) {
+  constructor(log: Log, clock: Clock) {
     this.#log = log;
-    this.#throttledLog = throttled(log, { by: ['reason'] });
+    this.#clock = clock;
+    this.#startedAt = clock.monotonic();
+    this.#throttledLog = throttled(log, { by: ['reason'], clock });
   }
 
   get time(): number | null {
@@ -37,7 +42,7 @@ export class BackupHealth implements BackupStats {
   }
 
   get age(): number {
-    return (performance.now() - (this.chain?.latest?.at ?? this.#startedAt)) / 1_000;
+    return (this.#clock.monotonic() - (this.chain?.latest?.at ?? this.#startedAt)) / 1_000;
   }
 
   get error(): string | null {
@@ -45,7 +50,7 @@ export class BackupHealth implements BackupStats {
   }
 
   get lost(): string | null {
-    return this.#loss !== null && performance.now() - this.#loss.at < LOSS_SHOWN_MS
+    return this.#loss !== null && this.#clock.monotonic() - this.#loss.at < LOSS_SHOWN_MS
       ? this.#loss.reason
       : null;
   }
@@ -62,7 +67,7 @@ export class BackupHealth implements BackupStats {
 
   /** Files that were reported as stored can no longer be restored. */
   noteLoss(reason: string): void {
-    this.#loss = { reason, at: performance.now() };
+    this.#loss = { reason, at: this.#clock.monotonic() };
     this.#errors.set('due', reason);
     this.#log('warn', 'backups lost', { reason, advice: LOST_ADVICE });
   }

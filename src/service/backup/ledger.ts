@@ -5,6 +5,7 @@
 import { appendFile, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as z from 'zod';
+import type { Clock } from '../../base/clock.ts';
 import { tryParseJson } from '../../base/json.ts';
 import { PRIVATE_MODE } from '../../base/runtime/private-file.ts';
 import { jsonLine, Time } from './records.ts';
@@ -16,12 +17,14 @@ const Line = z.object({ time: Time, size: z.int().nonnegative(), digest: z.strin
 export class BackupLedger {
   readonly path: string;
   readonly #location: string;
+  readonly #clock: Clock;
   /** What the file has, or null if that isn't known. */
   #saved: { readonly header: string; readonly chain: StoredChain; readonly files: number } | null = null;
 
-  constructor(directory: string, location: string) {
+  constructor(directory: string, location: string, clock: Clock) {
     this.path = join(directory, 'last-backup.ndjson');
     this.#location = location;
+    this.#clock = clock;
   }
 
   /** Null unless the file is about this location. It stops at a line that a crash has torn. */
@@ -33,7 +36,7 @@ export class BackupLedger {
     for (const line of lines) {
       const file = tryParseJson(Line, line);
       if (!file) break;
-      files.push({ ...file, at: performance.now() - Math.max(0, Date.now() - file.time) });
+      files.push({ ...file, at: this.#clock.monotonic() - Math.max(0, this.#clock.wall() - file.time) });
     }
     return { chain: new StoredChain(header.store, files), mountPoint: header.mountPoint };
   }

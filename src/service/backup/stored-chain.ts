@@ -10,7 +10,7 @@ export interface StoredFile extends Pick<ArchivedFile, 'time' | 'size'> {
   readonly digest: string;
   /** Its tag when it was last read back, or null if it hasn't been yet. */
   tag: string | null;
-  /** `time` on the `performance.now()` clock. */
+  /** `time` on the monotonic clock. */
   readonly at: number;
 }
 

@@ -5,7 +5,6 @@ import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { inspectManifest, MANIFEST_FILE } from '../../../../src/consensus/store/directory/manifest.ts';
 import { isDamage } from '../../../../src/consensus/store/errors.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore, withStoredSnapshot } from '../../../../src/consensus/store/repair/offline.ts';
 import { openOrRepair } from '../../../../src/consensus/store/repair/repair.ts';
 import { COUNTER_MACHINE as machine } from '../../../../src/counter/machine.ts';
@@ -13,9 +12,10 @@ import { damageCounter } from '../../../../testbed/cluster/damaging.ts';
 import { sized } from '../../../extent.ts';
 import { chosen, counterWrite, persist, sharedAt, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 async function write(directory: string, ...counters: Parameters<typeof writeOf>) {
-  const store = await openLmdbStore({ machine, directory, durability: 'process' });
+  const store = await openTestStore({ directory, durability: 'process' });
   await persist(store, { ...writeOf(...counters), shared: sharedAt(9) });
   await store.close();
   return store;

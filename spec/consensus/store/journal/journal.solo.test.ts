@@ -7,12 +7,12 @@ import test, { type ExecutionContext } from 'ava';
 import { Manifest } from '../../../../src/consensus/store/directory/manifest.ts';
 import { StoreError } from '../../../../src/consensus/store/errors.ts';
 import { GROWTH, Journal } from '../../../../src/consensus/store/journal/journal.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { sized } from '../../../extent.ts';
 import { chosen, counterWrite, persist, writeOf } from '../samples.ts';
 import { createDirectory, temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 const WRITES = 5;
 /** The size of a new store's files. */
@@ -40,7 +40,7 @@ test.after.always('remove the store', async () => {
 });
 
 const reopen = (directory: string) =>
-  openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk', journalBytes: JOURNAL * GROWTH });
+  openTestStore({ directory, durability: 'disk', journalBytes: JOURNAL * GROWTH });
 
 const write = (slot: number) => writeOf(counterWrite('a', chosen(slot)));
 
@@ -231,12 +231,7 @@ test('after a crash between starting a generation and checkpointing, both genera
   // Start generation 2 in the other file, without the checkpoint that normally follows.
   const follower = await temporaryDirectory(t);
   await cp(`${template}-killed`, follower, { recursive: true });
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory: follower,
-    durability: 'disk',
-    journalBytes: 1,
-  });
+  const store = await openTestStore({ directory: follower, durability: 'disk', journalBytes: 1 });
   await persist(store, write(WRITES + 1));
   await store.close();
   for (const name of [FILE, 'journal-1']) await cp(join(follower, name), join(directory, name));
@@ -287,8 +282,7 @@ test('a write larger than the whole journal is kept', async (t) => {
 
 test('a store reopens with a smaller journal than it was written with, and shrinks its files', async (t) => {
   const directory = await temporaryDirectory(t);
-  const open = (journalBytes: number) =>
-    openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes });
+  const open = (journalBytes: number) => openTestStore({ directory, durability: 'process', journalBytes });
   const batch = (slot: number) =>
     writeOf(...Array.from({ length: 100 }, (_, at) => counterWrite(`${at}`.padEnd(500, '.'), chosen(slot))));
   const sizes = () =>

@@ -9,7 +9,6 @@ import type { State } from '../../../../src/consensus/register/state.ts';
 import { encodedState } from '../../../../src/consensus/register/vote.ts';
 import { GROWTH, Journal } from '../../../../src/consensus/store/journal/journal.ts';
 import { recover } from '../../../../src/consensus/store/journal/recovery.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore, withStoredSnapshot } from '../../../../src/consensus/store/repair/offline.ts';
 import type { CounterRegister, Store, StoreWrite } from '../../../../src/consensus/store/store.ts';
 import { encodeRegister, NEVER, NodeDictionary } from '../../../../src/consensus/store/tables/codec.ts';
@@ -31,6 +30,7 @@ import {
   writeOf,
 } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 const HEADER_BYTES = 16;
 /** `voted` adds the slot to this. */
@@ -42,12 +42,7 @@ type Write = StoreWrite | ((store: Store) => StoreWrite);
 async function stored(t: ExecutionContext, writes: readonly Write[], transactions: readonly Buffer[] = []) {
   const directory = await temporaryDirectory(t);
   const journalBytes = 32_768 * GROWTH;
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory,
-    durability: 'process',
-    journalBytes,
-  });
+  const store = await openTestStore({ directory, durability: 'process', journalBytes });
   for (const write of writes) await persist(store, typeof write === 'function' ? write(store) : write);
   await store.close();
   const location = {

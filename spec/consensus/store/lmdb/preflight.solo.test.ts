@@ -9,15 +9,15 @@ import test, { type ExecutionContext } from 'ava';
 import { explain } from '../../../../src/base/observe/explain.ts';
 import { FullDiskError, NoStoreError } from '../../../../src/consensus/store/errors.ts';
 import { assertOpenable } from '../../../../src/consensus/store/lmdb/preflight.ts';
-import { DATA_FILE, openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
+import { DATA_FILE } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 async function stopped(t: ExecutionContext) {
   const directory = await temporaryDirectory(t);
-  const start = async () =>
-    (await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process' })).close();
+  const start = async () => (await openTestStore({ directory, durability: 'process' })).close();
   await start();
   t.teardown(() => mock.restoreAll());
   return { directory, start };

@@ -5,7 +5,7 @@ import test from 'ava';
 import { open } from 'lmdb';
 import { Manifest } from '../../../../src/consensus/store/directory/manifest.ts';
 import { FullDiskError } from '../../../../src/consensus/store/errors.ts';
-import { DATA_FILE, openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
+import { DATA_FILE } from '../../../../src/consensus/store/lmdb-store.ts';
 import { OLDEST_FORMAT } from '../../../../src/consensus/store/migrations/format.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
@@ -14,12 +14,12 @@ import { allDue, counterWrite, expiring, persist, writeOf } from '../samples.ts'
 import { overwrite, type Page, pagesOf, withZeroedSector } from '../sweep/pages.ts';
 import { checkpointAll } from '../sweep/trial.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 const DUE = 2 ** 45;
 const NAMES = Array.from({ length: 2_000 }, (_, at) => `${10_000 + at}`.padEnd(400, 'x'));
 
-const openIn = (directory: string) =>
-  openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes: 1 });
+const openIn = (directory: string) => openTestStore({ directory, durability: 'process', journalBytes: 1 });
 
 async function createWithoutWitnesses(directory: string): Promise<void> {
   const store = await openIn(directory);

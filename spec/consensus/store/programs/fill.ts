@@ -3,17 +3,11 @@
  * write, and the data that is still readable. The second argument is the size of the journal.
  */
 
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
-import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { chosen, counterWrite, deletion, persist, writeOf } from '../samples.ts';
+import { openTestStore } from '../test-store.ts';
 
 const [directory = '', journalBytes] = process.argv.slice(2);
-const store = await openLmdbStore({
-  machine: COUNTER_MACHINE,
-  directory,
-  durability: 'disk',
-  journalBytes: Number(journalBytes),
-});
+const store = await openTestStore({ directory, durability: 'disk', journalBytes: Number(journalBytes) });
 
 async function fill(number: number): Promise<void> {
   const large = Array.from({ length: 20 }, (_, at) =>

@@ -1,9 +1,9 @@
 /** Checks and opens each directory, reads all its records, and prints the result as one line of JSON. */
 
 import { explain } from '../../../../src/base/observe/explain.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
+import { openTestStore } from '../test-store.ts';
 
 async function report(directory: string): Promise<object> {
   const damages = await checkStore(COUNTER_MACHINE, directory).then(
@@ -15,7 +15,7 @@ async function report(directory: string): Promise<object> {
 
 async function opened(directory: string): Promise<object> {
   try {
-    const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+    const store = await openTestStore({ directory, durability: 'disk' });
     try {
       const names = store.names(null, Infinity);
       const totals = names.map((name) => store.load(name)?.register.chosen?.state.total ?? 0n);

@@ -4,14 +4,12 @@
  */
 
 import { writeSync } from 'node:fs';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import type { Durability } from '../../../../src/consensus/store/store.ts';
-import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { chosen, counterWrite, deletion, pending, persist, run, sharedAt } from '../samples.ts';
+import { openTestStore } from '../test-store.ts';
 
 const [directory = '', durability = 'disk', journalBytes = '', last = 'Infinity'] = process.argv.slice(2);
-const store = await openLmdbStore({
-  machine: COUNTER_MACHINE,
+const store = await openTestStore({
   directory,
   durability: durability as Durability,
   journalBytes: Number(journalBytes),

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { firstMembership } from '../../../../src/consensus/cluster/membership.ts';
 import { ID_LENGTH } from '../../../../src/consensus/register/recent-entries.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { entryKey, INITIAL_SHARED_STATE } from '../../../../src/consensus/store/store.ts';
 import { encodeContent } from '../../../../src/counter/entries/entry.ts';
@@ -17,12 +16,13 @@ import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { quorate } from '../../../../testbed/cluster/quorate.ts';
 import { allPendingOf, chosen, counterWrite, idOf, pending, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 /** The data directory of node `1` in a two-node cluster, as a killed process would leave it. */
 async function killed(t: ExecutionContext) {
   const data = await temporaryDirectory(t);
   const running = join(data, 'running');
-  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory: running, durability: 'disk' });
+  const store = await openTestStore({ directory: running, durability: 'disk' });
   const membership = firstMembership(store.identity, '10.0.0.1', ['10.0.0.1', '10.0.0.2']);
   await persist(store, {
     ...writeOf(),
@@ -116,7 +116,7 @@ test('missing, half-written or old-format data is not reported as damage', async
 
 test("check counts the entries, and reports one whose content a node couldn't decode", async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process' });
+  const store = await openTestStore({ directory, durability: 'process' });
   const entries = [encodeContent(rejectedHold(null)), '\xff\x7f'].map((content, at) => {
     const row = { counter: 'a', id: `${at}`.repeat(ID_LENGTH), expiresAt: 1, content, stamp: idOf(1) };
     return { key: entryKey(row), row, replaces: null };

@@ -11,7 +11,6 @@ import { usedBytes } from '../../../../src/consensus/store/directory/directory.t
 import { Manifest } from '../../../../src/consensus/store/directory/manifest.ts';
 import { CorruptStoreError, DamageError, isDamage } from '../../../../src/consensus/store/errors.ts';
 import { unreadable } from '../../../../src/consensus/store/lmdb/lmdb-format.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { reinstateStore } from '../../../../src/consensus/store/repair/reinstate.ts';
 import { openOrRepair, type RepairOptions } from '../../../../src/consensus/store/repair/repair.ts';
 import { MIN_RESERVE_BYTES } from '../../../../src/consensus/store/space/space.ts';
@@ -23,6 +22,7 @@ import { quorate } from '../../../../testbed/cluster/quorate.ts';
 import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { allPendingOf, chosen, counterWrite, nothing, pending, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 function withManifest<T>(directory: string, use: (manifest: Manifest) => T): T {
   const manifest = new Manifest(directory);
@@ -38,7 +38,7 @@ async function stored(t: ExecutionContext, { writes = [] as StoreWrite[], disk =
   const data = disk || (await temporaryDirectory(t));
   const directory = join(data, '3');
   const options = { machine, directory, durability: 'disk' } as const;
-  const store = await openLmdbStore(options);
+  const store = await openTestStore(options);
   for (const write of [writeOf(counterWrite('apples', chosen(1))), ...writes]) await persist(store, write);
   const [id, position] = [store.identity, store.position()];
   await store.close();
@@ -191,7 +191,7 @@ diskTest('a repair is refused until the volume can hold a second copy', async (t
 
 test('a store stays where it is if it was rejected, or if it is behind a link', async (t) => {
   const rejected = await stored(t);
-  const store = await openLmdbStore(rejected.options);
+  const store = await openTestStore(rejected.options);
   await store.setRejection({ by: '10.0.0.1', reason: 'an old copy', isOldCopy: true });
   await store.close();
   const linked = await stored(t);

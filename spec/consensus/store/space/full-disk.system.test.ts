@@ -7,11 +7,10 @@ import { freeBytes } from '../../../../src/consensus/store/directory/directory.t
 import { isOutOfSpace, StoreError } from '../../../../src/consensus/store/errors.ts';
 import { JOURNAL_BYTES } from '../../../../src/consensus/store/journal/journal.ts';
 import { openDatabase } from '../../../../src/consensus/store/lmdb/database.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
-import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { run } from '../programs/child.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 /** Runs `body` on a new tmpfs, or skips it if this user cannot mount one. */
 async function withDisk(
@@ -43,7 +42,7 @@ diskTest('a full disk fails writes but not reads, and loses nothing acknowledged
     const { lines } = await run(t, 'open', directory);
     const counters = 19 * report.acknowledged + 2;
     t.like(JSON.parse(lines.join()), { outcome: 'read', counters, sum: String(report.acknowledged) });
-    const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+    const store = await openTestStore({ directory, durability: 'disk' });
     t.is(store.names(null, Infinity).length, counters);
     await store.close();
   }),
@@ -82,7 +81,7 @@ for (const [disk, needed] of [
 diskTest('a disk without space for the data directory is reported as full', (t) =>
   withDisk(t, 'nr_inodes=1', async (disk) => {
     const directory = join(disk, 'data');
-    const opened = openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+    const opened = openTestStore({ directory, durability: 'disk' });
     await t.throwsAsync(opened, { message: `${directory}: the disk is full` });
   }),
 );
@@ -117,7 +116,7 @@ diskTest('reopening a store on a full disk reports the full disk', (t) =>
 
 diskTest('a read-only disk is reported', (t) =>
   withDisk(t, 'ro', async (directory) => {
-    const opened = openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+    const opened = openTestStore({ directory, durability: 'disk' });
     const error = await t.throwsAsync(opened, { instanceOf: StoreError });
     t.is(error.message, `${directory}: expected a directory that this user can read and write`);
     t.like(error.cause, { code: 'EROFS' });

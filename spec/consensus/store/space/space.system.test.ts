@@ -6,13 +6,12 @@ import test, { type ExecutionContext } from 'ava';
 import { usedBytes } from '../../../../src/consensus/store/directory/directory.ts';
 import { SnapshotAbortedError } from '../../../../src/consensus/store/errors.ts';
 import { JOURNAL_BYTES } from '../../../../src/consensus/store/journal/journal.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { Space } from '../../../../src/consensus/store/space/space.ts';
-import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { eventually } from '../../../../testbed/cluster/processes.ts';
 import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { chosen, counterWrite, deletion, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 const MIB = 1_048_576;
 const namesOf = (batch: number) => Array.from({ length: 100 }, (_, at) => `${at}/${batch}`.padEnd(500, 'x'));
@@ -29,7 +28,7 @@ async function storeOn(t: ExecutionContext, size: string) {
       seen.aborts += 1;
     },
   };
-  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk', space });
+  const store = await openTestStore({ directory, durability: 'disk', space });
   t.teardown(() => store.close());
   const write = (batch: number) =>
     persist(store, writeOf(...namesOf(batch).map((name) => counterWrite(name, chosen(1)))));
@@ -75,7 +74,7 @@ diskTest('a store opens on a full disk by releasing the unused part of its journ
   t.true(journalBytes() >= 4 * MIB);
   await resizeDisk(directory, String(await usedBytes(directory)));
   for (const _start of [1, 2]) {
-    const reopened = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+    const reopened = await openTestStore({ directory, durability: 'disk' });
     t.is(reopened.names(null, Infinity).length, 5_000);
     await reopened.close();
   }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { EMPTY_REGISTER } from '../../../../src/consensus/paxos/message.ts';
 import { StoreError } from '../../../../src/consensus/store/errors.ts';
-import { DATA_FILE, openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
+import { DATA_FILE } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore, withStoredSnapshot } from '../../../../src/consensus/store/repair/offline.ts';
 import {
   entryKey,
@@ -18,6 +18,7 @@ import { restoredContent } from '../../../../src/service/backup/records.ts';
 import { RESPONSE } from '../../../app/cli/backups.ts';
 import * as samples from '../samples.ts';
 import { createDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 import { overwrite, type Page, pagesOf } from './pages.ts';
 
 const DUE = 2 ** 45;
@@ -100,7 +101,7 @@ const READS: ((store: NodeStore) => unknown)[] = [
 
 /** With a journal of one byte, each write starts a generation. */
 const open = (directory: string, journalBytes: number, damaged = () => {}) =>
-  openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes, damaged });
+  openTestStore({ directory, durability: 'process', journalBytes, damaged });
 
 /** Afterward, the memtables have none of the earlier writes. */
 export async function checkpointAll(store: NodeStore): Promise<void> {

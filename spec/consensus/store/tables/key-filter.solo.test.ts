@@ -6,6 +6,7 @@ import { openDatabase } from '../../../../src/consensus/store/lmdb/database.ts';
 import { Contents } from '../../../../src/consensus/store/tables/contents.ts';
 import { MAX_FILTER_BYTES, SCAN_STEP } from '../../../../src/consensus/store/tables/key-filter.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
+import { FakeClock } from '../../../fake-clock.ts';
 import { chosen, counterWrite, writeOf } from '../samples.ts';
 import { overwrite, type Page, pagesOf, renumbered } from '../sweep/pages.ts';
 import { temporaryDirectory } from '../temporary.ts';
@@ -14,7 +15,8 @@ const named = (prefix: string, count: number) => Array.from({ length: count }, (
 
 async function opened(t: ExecutionContext, filterBytes = MAX_FILTER_BYTES) {
   const file = join(await temporaryDirectory(t), 'data.mdb');
-  const database = openDatabase(file, 'process', { filterBytes });
+  // The clock stands still, so a step of the scan never ends early.
+  const database = openDatabase(file, 'process', { filterBytes, clock: new FakeClock() });
   t.teardown(() => database.writer.close().then(() => database.root.close()));
   // Page faults of this process's other work must not pause the scan.
   Object.defineProperty(database.registers.faults, 'isCold', { value: false });
@@ -49,11 +51,6 @@ async function opened(t: ExecutionContext, filterBytes = MAX_FILTER_BYTES) {
     lacking: (names: readonly string[]) => names.filter((name) => contents.load(name) === null),
   };
 }
-
-test.before(() => {
-  // A step of the scan then never ends early.
-  performance.now = () => 0;
-});
 
 test('after a scan that misses pay for, a miss needs no lookup', async (t) => {
   const { store, miss, lacking } = await opened(t);

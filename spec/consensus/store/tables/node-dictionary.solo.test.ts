@@ -2,12 +2,12 @@ import test from 'ava';
 import { open } from 'lmdb';
 import { ByteReader, MalformedError } from '../../../../src/base/bytes.ts';
 import { CorruptStoreError } from '../../../../src/consensus/store/errors.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { NodeDictionary } from '../../../../src/consensus/store/tables/codec.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { fields, written } from '../../codec/written.ts';
 import { BALLOT, chosen, counterWrite, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 test('each node gets one index, in order of first use', (t) => {
   const dictionary = new NodeDictionary(COUNTER_MACHINE);
@@ -55,7 +55,7 @@ test('the dictionary survives restarts and keeps accepting new nodes', async (t)
   const directory = await temporaryDirectory(t);
   const nodes = ['10.0.0.7', '10.0.0.5', '10.0.0.9', '10.0.0.5:7778'];
   for (const [run, node] of nodes.entries()) {
-    const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+    const store = await openTestStore({ directory, durability: 'disk' });
     for (const [before, other] of nodes.slice(0, run).entries()) {
       t.deepEqual(store.load(`c${before}`)?.register, registerOf(other));
     }
@@ -67,23 +67,15 @@ test('the dictionary survives restarts and keeps accepting new nodes', async (t)
 
 test('a missing dictionary is damage, because indexes would resolve to the wrong nodes', async (t) => {
   const directory = await temporaryDirectory(t);
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory,
-    durability: 'process',
-    journalBytes: 1,
-  });
+  const store = await openTestStore({ directory, durability: 'process', journalBytes: 1 });
   for (const name of ['a', 'b', 'c']) await persist(store, writeOf(counterWrite(name, chosen(1))));
   await store.close();
   const root = open({ path: `${directory}/quorate.mdb`, encoding: 'binary' });
   for (const table of ['meta', 'meta.witnesses'])
     t.true(await root.openDB(table, { encoding: 'binary' }).remove('dictionary'));
   await root.close();
-  const error = await t.throwsAsync(
-    openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }),
-    {
-      instanceOf: CorruptStoreError,
-    },
-  );
+  const error = await t.throwsAsync(openTestStore({ directory, durability: 'disk' }), {
+    instanceOf: CorruptStoreError,
+  });
   t.regex(String(error.cause), /ballot node: expected an index below 0/);
 });

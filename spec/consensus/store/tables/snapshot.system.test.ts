@@ -1,5 +1,4 @@
 import test, { type ExecutionContext } from 'ava';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { entryKey, type Snapshot, type Store } from '../../../../src/consensus/store/store.ts';
 import { encodeContent } from '../../../../src/counter/entries/entry.ts';
 import { rejectedHold } from '../../../../src/counter/holds/holds.ts';
@@ -17,11 +16,11 @@ import {
   sharedAt,
 } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 /** The journal is so small that every few writes start a checkpoint. */
 async function open(t: ExecutionContext, directory?: string) {
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
+  const store = await openTestStore({
     directory: directory ?? (await temporaryDirectory(t)),
     durability: 'process',
     journalBytes: 2_048,

@@ -6,7 +6,6 @@ import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { StoreError } from '../../../../src/consensus/store/errors.ts';
 import { recover } from '../../../../src/consensus/store/journal/recovery.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore, withStoredSnapshot } from '../../../../src/consensus/store/repair/offline.ts';
 import { entryKey, type NodeStore, type Snapshot } from '../../../../src/consensus/store/store.ts';
 import { encodeContent } from '../../../../src/counter/entries/entry.ts';
@@ -17,6 +16,7 @@ import { RESPONSE } from '../../../app/cli/backups.ts';
 import { seeds, sized } from '../../../extent.ts';
 import * as samples from '../samples.ts';
 import { createDirectory, temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 const { allAbove, allEntriesAbove, chosen, counterWrite, persist, row, writeOf } = samples;
 
@@ -31,7 +31,7 @@ const content = encodeContent(restoredContent(RESPONSE));
 const rowOf = (name: string, slot = 1) => ({ ...row(name, 'key', slot, LATER), content });
 
 const open = (directory: string, journalBytes = 2 ** 20) =>
-  openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'process', journalBytes });
+  openTestStore({ directory, durability: 'process', journalBytes });
 
 /** Everything that a node reads for a client, a catch-up, a state transfer or an export. */
 const READS: ((store: NodeStore) => unknown)[] = [
@@ -230,12 +230,7 @@ test('a table whose name is damaged is not replaced by an empty one', async (t) 
 test('damage is remembered, and the other records can still be exported', async (t) => {
   const directory = await renamed(t, 'api:053', 'qpi:053');
   const reported = Promise.withResolvers<Error>();
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory,
-    durability: 'process',
-    damaged: reported.resolve,
-  });
+  const store = await openTestStore({ directory, durability: 'process', damaged: reported.resolve });
   t.throws(() => inSnapshot((one) => [...one.counters()])(store), { instanceOf: StoreError });
   t.regex((await reported.promise).message, /registers\/qpi:053 is damaged/);
   await store.close();

@@ -8,7 +8,6 @@ import { open } from 'lmdb';
 import { encodedState } from '../../../../src/consensus/register/vote.ts';
 import { Manifest } from '../../../../src/consensus/store/directory/manifest.ts';
 import { CorruptStoreError, StoreError } from '../../../../src/consensus/store/errors.ts';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { verifyDataFile } from '../../../../src/consensus/store/verification/data-file.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
@@ -16,6 +15,7 @@ import { fullTest } from '../../../extent.ts';
 import { run } from '../programs/child.ts';
 import { chosen, counterWrite, persist, sharedAt, vote, writeOf } from '../samples.ts';
 import { createDirectory, temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 const PAGE = 4_096;
 const COUNTERS = 300;
@@ -26,12 +26,7 @@ test.after.always('remove the store', () => rm(template, { recursive: true, forc
 
 async function createStore(directory: string): Promise<void> {
   // With a one-byte journal, every write is checkpointed into LMDB.
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory,
-    durability: 'disk',
-    journalBytes: 1,
-  });
+  const store = await openTestStore({ directory, durability: 'disk', journalBytes: 1 });
   for (const round of [1, 2]) {
     const counters = Array.from({ length: COUNTERS }, (_, at) => {
       const total = at % 100 === 0 ? 10n ** 6_000n : BigInt(at);
@@ -229,7 +224,7 @@ test('a flipped bit in a record fails its checksum on read, and other records st
     /^CorruptStoreError: .*quorate\.mdb: the record registers\/c234 is damaged: its checksum/,
   );
   t.is(contents?.counters, COUNTERS);
-  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+  const store = await openTestStore({ directory, durability: 'disk' });
   const error = t.throws(() => store.load('c234'), { instanceOf: CorruptStoreError });
   t.deepEqual([error.file, error.key], [file, 'registers/c234']);
   t.throws(() => store.above(null, null, COUNTERS), { instanceOf: CorruptStoreError });
@@ -266,7 +261,7 @@ function edit(directory: string, statements: string): void {
 
 async function openError(t: ExecutionContext, directory: string): Promise<string> {
   const { damages } = await checkStore(COUNTER_MACHINE, directory);
-  const opened = openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+  const opened = openTestStore({ directory, durability: 'disk' });
   const { message } = await t.throwsAsync(opened, { instanceOf: StoreError });
   t.deepEqual(
     damages.map((damage) => damage.message),
@@ -312,7 +307,7 @@ async function assertRejectedAndUnchanged(t: ExecutionContext, directory: string
     Buffer.concat(await Promise.all(files.map((name) => readFile(join(directory, name)))));
   const before = await read();
   await t.throwsAsync(checkStore(COUNTER_MACHINE, directory), { message });
-  await t.throwsAsync(openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }), {
+  await t.throwsAsync(openTestStore({ directory, durability: 'disk' }), {
     message,
   });
   t.true(before.equals(await read()));
@@ -344,18 +339,18 @@ test('an interrupted store creation starts over', async (t) => {
   manifest.release();
   await writeFile(file, garbage(10_000));
   for (const name of ['journal-0', 'journal-1']) await rm(join(directory, name));
-  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+  const store = await openTestStore({ directory, durability: 'disk' });
   t.is(store.incarnation, 1);
   t.not(store.identity, OTHER);
   await store.close();
-  const again = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+  const again = await openTestStore({ directory, durability: 'disk' });
   t.deepEqual([again.incarnation, again.identity], [2, store.identity]);
   await again.close();
 });
 
 test('a missing data directory is created with mode 0700', async (t) => {
   const directory = join(await temporaryDirectory(t), 'a', 'b');
-  const store = await openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' });
+  const store = await openTestStore({ directory, durability: 'disk' });
   await store.close();
   const { mode } = await stat(directory);
   t.is(mode & 0o777, 0o700);
@@ -368,12 +363,9 @@ test('a file or a dangling symlink in place of the data directory is reported', 
   await writeFile(file, '');
   await symlink(join(parent, 'nowhere', 'at all'), link);
   for (const directory of [file, join(file, 'below'), link]) {
-    const error = await t.throwsAsync(
-      openLmdbStore({ machine: COUNTER_MACHINE, directory, durability: 'disk' }),
-      {
-        instanceOf: StoreError,
-      },
-    );
+    const error = await t.throwsAsync(openTestStore({ directory, durability: 'disk' }), {
+      instanceOf: StoreError,
+    });
     t.is(error.message, `${directory}: expected a directory that this user can read and write`);
     t.true(error.cause instanceof Error);
   }
@@ -398,5 +390,5 @@ test('startup reads no leaves after its deadline, even if the file lacks its tra
   for (const meta of [0, PAGE]) content.writeUInt32LE(content.length / PAGE, meta + lastPageOffset);
   await writeFile(file, content);
   t.throws(() => verifyDataFile(file), { message: /invalid header/ });
-  t.notThrows(() => verifyDataFile(file, { deadline: 0 }));
+  t.notThrows(() => verifyDataFile(file, { isLate: () => true }));
 });

@@ -5,16 +5,16 @@ import { readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
 import type { Durability } from '../../../../src/consensus/store/store.ts';
 import { PERIOD_MS } from '../../../../src/consensus/store/verification/scrubber.ts';
-import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { sized } from '../../../extent.ts';
 import { needing } from '../../../needs.ts';
 import { mounting } from '../disk.ts';
 import { mountedDisk } from '../loop-disk.ts';
 import { chosen, counterWrite, persist, voted, writeOf } from '../samples.ts';
+import { storeClock } from '../store-clock.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 const ext4Test = needing(mounting('ext4'), test);
 const ramfsTest = needing(mounting('ramfs'), test);
@@ -29,8 +29,9 @@ async function opened(
 ) {
   const reports: string[] = [];
   const report = ({ message }: Error) => void reports.push(message);
-  const options = { machine: COUNTER_MACHINE, directory, durability, journalBytes };
-  const store = await openLmdbStore({ ...options, damaged: report });
+  const clock = storeClock();
+  const options = { clock, directory, durability, journalBytes };
+  const store = await openTestStore({ ...options, damaged: report });
   t.teardown(() => store.close());
   store.diskScrubber.onUnreadable = report;
   store.diskScrubber.onUnsupported = () => reports.push('unsupported');
@@ -38,7 +39,7 @@ async function opened(
     while (!(await store.diskScrubber.step()));
     return reports.join();
   };
-  return { store, scrub, reports, reopen: () => store.close().then(() => openLmdbStore(options)) };
+  return { store, clock, scrub, reports, reopen: () => store.close().then(() => openTestStore(options)) };
 }
 
 for (const [name, journalBytes, message] of [
@@ -115,11 +116,12 @@ test('a file that is not the one that the store opened is no verdict', async (t)
 for (const durability of ['disk', 'process'] as const) {
   test(`writes and checkpoints cause no false alarm with durability ${durability}`, async (t) => {
     const directory = await temporaryDirectory(t);
-    const { store, reports } = await opened(t, directory, 65_536, durability);
+    const { store, clock, reports } = await opened(t, directory, 65_536, durability);
     let [isWriting, passes] = [true, 0];
     const scrubbing = (async () => {
       for (; isWriting; passes += 1) {
-        while (!(await store.diskScrubber.step(performance.now() + passes * 2 * PERIOD_MS)));
+        while (!(await store.diskScrubber.step()));
+        clock.skip(PERIOD_MS);
       }
     })();
     for (let slot = 1; slot <= sized(300, 3_000) || passes < 20; slot += 1) {

@@ -2,22 +2,18 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { StoreError } from '../../../../src/consensus/store/errors.ts';
-import { DATA_FILE, openLmdbStore } from '../../../../src/consensus/store/lmdb-store.ts';
+import { DATA_FILE } from '../../../../src/consensus/store/lmdb-store.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { verifyDataFile } from '../../../../src/consensus/store/verification/data-file.ts';
 import { hasValidFreeList } from '../../../../src/consensus/store/verification/free-list.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
 import { chosen, counterWrite, deletion, persist, writeOf } from '../samples.ts';
 import { temporaryDirectory } from '../temporary.ts';
+import { openTestStore } from '../test-store.ts';
 
 /** Writes and deletes enough for several checkpoints. */
 async function churn(directory: string): Promise<void> {
-  const store = await openLmdbStore({
-    machine: COUNTER_MACHINE,
-    directory,
-    durability: 'process',
-    journalBytes: 16_384,
-  });
+  const store = await openTestStore({ directory, durability: 'process', journalBytes: 16_384 });
   for (let slot = 1; slot <= 20; slot += 1) {
     const names = Array.from({ length: 200 }, (_, at) => `${at}/${slot % 7}`);
     const writes = names.map((name) => (slot % 3 === 0 ? deletion(name) : counterWrite(name, chosen(slot))));

@@ -1,29 +1,26 @@
 import test from 'ava';
 import type { Table } from '../../../../src/consensus/store/tables/table.ts';
 import { SCRUB_INTERVAL_MS, Scrubber } from '../../../../src/consensus/store/verification/scrubber.ts';
+import { FakeClock } from '../../../fake-clock.ts';
 
 const HOUR = 3_600_000;
 
 /** A scrubber of two tables with `size` records each, which take `costMs` to read. */
 function scrubbing(size: number, costMs = 0) {
-  const world = { now: 0, verified: 0 };
+  const [clock, world] = [new FakeClock({ now: 0 }), { verified: 0 }];
   const stored = {
     *after(after: string | null) {
       for (let at = Number(after ?? -1) + 1; at < size; at += 1) yield { key: `${at}` };
     },
     get() {
       world.verified += 1;
-      world.now += costMs;
+      clock.advance(costMs);
     },
   };
   const table = { stored } as Partial<Record<keyof Table, unknown>> as Table;
-  const scrubber = new Scrubber(
-    [table, table],
-    () => 2 * size,
-    () => world.now,
-  );
+  const scrubber = new Scrubber([table, table], () => 2 * size, clock);
   const runUntil = (time: number) => {
-    for (; world.now < time; world.now += SCRUB_INTERVAL_MS) scrubber.step();
+    for (; clock.wall() < time; clock.advance(SCRUB_INTERVAL_MS)) scrubber.step();
   };
   return { world, scrubber, runUntil };
 }

@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdtemp, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { Clock } from '../../../base/clock.ts';
 import type { StateMachine } from '../../register/machine.ts';
 import { DamageError, StoreError, withoutManifest } from '../errors.ts';
 import { checkpoint, confirmCheckpoint, firstCheckpoint } from '../generations/checkpoint.ts';
@@ -43,13 +44,14 @@ interface OpeningOptions {
   readonly journalBytes: number;
   readonly endPhase?: (phase: string) => void;
   readonly onDamage: OnDamage;
+  readonly clock: Clock;
 }
 
 /** Never mends damaged data, because that could lose Paxos promises. repair.ts replaces the whole store instead. */
 export async function openDataDirectory(
   file: string,
   manifest: Manifest,
-  { durability, journalBytes, endPhase = () => {}, onDamage, machine }: OpeningOptions,
+  { durability, journalBytes, endPhase = () => {}, onDamage, machine, clock }: OpeningOptions,
 ): Promise<OpenedStore> {
   endPhase('lock');
   const directory = dirname(file);
@@ -59,14 +61,15 @@ export async function openDataDirectory(
     throw existing.isDoubtful ? new StoreError(existing.damage) : new DamageError(existing.damage);
   const before = existing?.state === 'ready' ? existing : await create(file, manifest, journalBytes, machine);
   const { identity } = before;
-  const deadline = performance.now() + LEAVES_AT_STARTUP_MS;
-  const damage = freeListDamage(file, verifyDataFile(file, { maxLeaves: LEAVES_AT_STARTUP, deadline }));
+  const deadline = clock.monotonic() + LEAVES_AT_STARTUP_MS;
+  const isLate = () => clock.monotonic() > deadline;
+  const damage = freeListDamage(file, verifyDataFile(file, { maxLeaves: LEAVES_AT_STARTUP, isLate }));
   if (damage !== null) throw damage;
   endPhase('verify');
   await migrate(file, manifest, onDamage, endPhase);
   // The journal's size follows the node's memory.
   const filterBytes = MAX_FILTER_BYTES * Math.min(1, journalBytes / JOURNAL_BYTES);
-  const database = await openWithSpaceCheck(file, durability, { onDamage, filterBytes });
+  const database = await openWithSpaceCheck(file, durability, { onDamage, filterBytes, clock });
   let journal: Journal | null = null;
   try {
     database.commits.begin();

@@ -1,5 +1,6 @@
 /** Decides when a journal generation ends, and paces the checkpoint of the previous one against the writes that fill the next. */
-import { setTimeout as pause } from 'node:timers/promises';
+
+import type { Clock, Timer } from '../../../base/clock.ts';
 import { isAddressSpaceLimited } from '../../../base/runtime/ulimit.ts';
 import { HangingError } from '../errors.ts';
 import { JOURNAL_BYTES, type Journal } from '../journal/journal.ts';
@@ -52,6 +53,7 @@ interface GenerationsOptions {
   readonly journal: Journal;
   readonly space: SpaceMonitor;
   readonly timed: Timed;
+  readonly clock: Clock;
   /** Whether the store accepts writes, and has none in flight. */
   readonly isIdle: () => boolean;
   /** Resolves once the transaction is durable in the journal. */
@@ -70,9 +72,10 @@ export class Generations {
   readonly #timed: Timed;
   /** A generation's names are limited in proportion to the journal's size. */
   readonly #scale: number;
-  readonly #spaceTimer = setTimeout(() => void this.#checkSpace(), SPACE_CHECK_INTERVAL_MS).unref();
-  readonly #burstTimer = setInterval(() => this.#shrinkAfterBurst(), BURST.intervalMs).unref();
-  readonly #writerTimer = setTimeout(() => this.#database.writer.warmUp(), WRITER_START_MS).unref();
+  readonly #clock: Clock;
+  readonly #spaceTimer: Timer;
+  readonly #burstTimer: Timer;
+  readonly #writerTimer: Timer;
   #isStopped = false;
   /** The checkpoint in progress, which moves the previous journal generation to LMDB. */
   #checkpointing: Promise<void> | null = null;
@@ -83,7 +86,7 @@ export class Generations {
   #exclusive: Promise<void> | null = null;
   /** The fill at which this generation ends, unless a write would have to wait for that. */
   #targetFill = 1;
-  #began = performance.now();
+  #began: number;
   #fillBefore = 0;
   /** The peak in earlier generations, whose memory is still being reused. */
   #mostDeletedRows = 0;
@@ -99,6 +102,12 @@ export class Generations {
     this.#journal = options.journal;
     this.#timed = options.timed;
     this.#scale = Math.min(1, Math.max(MIN_SCALE, options.journal.location.bytes / JOURNAL_BYTES));
+    const { clock } = options;
+    this.#clock = clock;
+    this.#began = clock.monotonic();
+    this.#spaceTimer = clock.setTimeout(() => void this.#checkSpace(), SPACE_CHECK_INTERVAL_MS).unref();
+    this.#burstTimer = clock.setInterval(() => this.#shrinkAfterBurst(), BURST.intervalMs).unref();
+    this.#writerTimer = clock.setTimeout(() => this.#database.writer.warmUp(), WRITER_START_MS).unref();
   }
 
   /** Takes up what the previous process has left unfinished. */
@@ -146,9 +155,7 @@ export class Generations {
   /** Stops the timers. A checkpoint then runs without pauses. */
   stop(): void {
     this.#isStopped = true;
-    clearInterval(this.#burstTimer);
-    clearTimeout(this.#writerTimer);
-    clearTimeout(this.#spaceTimer);
+    for (const timer of [this.#burstTimer, this.#writerTimer, this.#spaceTimer]) this.#clock.clear(timer);
   }
 
   /** Settles when nothing is being written in the background anymore. Rejects only if the disk hangs. */
@@ -172,7 +179,7 @@ export class Generations {
 
   get #hasEnoughRows(): boolean {
     if (usedBytes(this.#database) < ENOUGH_ROWS.bytes * this.#targetFill) return false;
-    return performance.now() - this.#began > ENOUGH_ROWS.ageMs * this.#targetFill;
+    return this.#clock.monotonic() - this.#began > ENOUGH_ROWS.ageMs * this.#targetFill;
   }
 
   /** Deleted rows free their pages only in a checkpoint, and a store that rejects new rows may never fill a generation. */
@@ -206,7 +213,7 @@ export class Generations {
     // The checkpoint copies only records, and then frees the file that has the runs.
     await this.#closeRuns();
     await this.#timed(this.#journal.beginNext());
-    this.#began = performance.now();
+    this.#began = this.#clock.monotonic();
     this.#isReclaiming = false;
     const freesMemory = this.#generationsToFree > 0;
     if (freesMemory) this.#generationsToFree -= 1;
@@ -234,7 +241,7 @@ export class Generations {
     // Recovered rows are never void, so this doesn't postpone a checkpoint that has begun before a crash.
     if (droppedShare(this.#database) >= POSTPONE.share) await this.#awaitPurges();
     const skipped = this.#progress;
-    const began = performance.now();
+    const began = this.#clock.monotonic();
     let bytes = 0;
     await checkpoint(this.#contents, this.#journal.generation, async (transaction, copied) => {
       const progress = copied < 1 ? skipped + (1 - skipped) * copied : 1;
@@ -247,18 +254,19 @@ export class Generations {
       bytes += committed.bytes;
       return committed;
     });
-    this.#options.checkpointed(performance.now() - began, bytes);
+    this.#options.checkpointed(this.#clock.monotonic() - began, bytes);
   }
 
   /** See POSTPONE. Short-lived counters are then purged before they reach LMDB. */
   async #awaitPurges(): Promise<void> {
     postponeCheckpoint(this.#database);
-    for (let [left, since] = [1, performance.now()]; performance.now() - since < POSTPONE.patienceMs;) {
+    let [left, since] = [1, this.#clock.monotonic()];
+    while (this.#clock.monotonic() - since < POSTPONE.patienceMs) {
       const share = droppedShare(this.#database);
       this.#progress = share;
       if (share === 1 || this.#fill >= POSTPONE.fill * share || this.#isStopped) return;
-      if (1 - share <= left * (1 - POSTPONE.shrinkage)) [left, since] = [1 - share, performance.now()];
-      await pause(POSTPONE.intervalMs);
+      if (1 - share <= left * (1 - POSTPONE.shrinkage)) [left, since] = [1 - share, this.#clock.monotonic()];
+      await this.#clock.pause(POSTPONE.intervalMs);
     }
   }
 
@@ -276,11 +284,11 @@ export class Generations {
    * is on course to finish well before writes would be throttled.
    */
   async #paced<T>(step: Promise<T>, progress: number): Promise<T> {
-    const began = performance.now();
+    const began = this.#clock.monotonic();
     const result = await step;
     const hasSlack = this.#fill < THROTTLED_FILL * (0.2 + 0.6 * progress);
     if (hasSlack && progress < 1 && this.#exclusive === null && !this.#isStopped)
-      await pause(Math.min(MAX_PAUSE_MS, PAUSE_PER_STEP * (performance.now() - began)));
+      await this.#clock.pause(Math.min(MAX_PAUSE_MS, PAUSE_PER_STEP * (this.#clock.monotonic() - began)));
     return result;
   }
 }

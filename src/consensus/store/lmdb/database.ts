@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Key, open, type RootDatabase } from 'lmdb';
+import { type Clock, SYSTEM_CLOCK } from '../../../base/clock.ts';
 import { isAddressSpaceLimited } from '../../../base/runtime/ulimit.ts';
 import { assertFreeSpace } from '../directory/directory.ts';
 import { DamageError, StoreError } from '../errors.ts';
@@ -35,6 +36,7 @@ export interface DatabaseOptions {
   readonly salvagesMeta?: boolean;
   /** The most memory for the key filter of the registers, and as much for that of the entries. Without this, they have none. */
   readonly filterBytes?: number;
+  readonly clock?: Clock;
 }
 
 export function openDatabase(
@@ -46,6 +48,7 @@ export function openDatabase(
     witnesses = 'required',
     salvagesMeta = false,
     filterBytes,
+    clock = SYSTEM_CLOCK,
   }: DatabaseOptions = {},
 ) {
   // If a table's name is damaged, an empty table must not take its place.
@@ -71,7 +74,7 @@ export function openDatabase(
     root = open<Buffer, Key>(readOnlyLink ?? file, { ...options });
     // A file that nothing writes to can't go back behind a commit.
     const beforeRead = readOnlyLink === null ? () => commits.verify() : undefined;
-    const tableOptions = { create: isNew, witnesses, beforeRead };
+    const tableOptions = { create: isNew, witnesses, beforeRead, clock };
     const registers = new Table({ file, name: 'registers', onDamage }, root, tableOptions, { filterBytes });
     const entries = new Table({ file, name: 'entries', onDamage }, root, tableOptions, {
       filterBytes,

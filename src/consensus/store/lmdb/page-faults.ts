@@ -1,4 +1,5 @@
 /** Tells whether the data file has dropped out of the page cache. */
+import type { Clock } from '../../../base/clock.ts';
 
 /** A sample is a system call that visits every thread, so it waits for this many reads and milliseconds. */
 const SAMPLE = { reads: 8, ms: 100 };
@@ -13,22 +14,22 @@ const COLD = { faultsPerRead: 0.1, faults: 6, ms: 5_000 };
  * covers all threads, so the store stays cold while prefetching hides the faults from the event loop.
  */
 export class PageFaults {
+  readonly #clock: Clock;
   readonly #count: () => number;
-  readonly #now: () => number;
   #faults: number;
   #reads = 0;
   #sampledAt = -Infinity;
   /** 0 while the store is warm. */
   #coldUntil = 0;
 
-  constructor(count = () => process.resourceUsage().majorPageFault, now = () => performance.now()) {
+  constructor(clock: Clock, count = () => process.resourceUsage().majorPageFault) {
+    this.#clock = clock;
     this.#count = count;
-    this.#now = now;
     this.#faults = count();
   }
 
   get isCold(): boolean {
-    if (this.#coldUntil > 0 && this.#now() >= this.#coldUntil) this.#coldUntil = 0;
+    if (this.#coldUntil > 0 && this.#clock.monotonic() >= this.#coldUntil) this.#coldUntil = 0;
     return this.#coldUntil > 0;
   }
 
@@ -36,7 +37,7 @@ export class PageFaults {
   read(): void {
     this.#reads += 1;
     if (this.#reads % SAMPLE.reads !== 0) return;
-    const now = this.#now();
+    const now = this.#clock.monotonic();
     if (now < this.#sampledAt + SAMPLE.ms) return;
     const faults = this.#count();
     if (faults - this.#faults >= Math.max(COLD.faults, COLD.faultsPerRead * this.#reads))

@@ -5,6 +5,8 @@
  * The proof is a Bloom filter that has every key of the table: those of a scan, which the witnesses verify like any other, and those of
  * all checkpoints that have ended since the scan began. Misses drive the scan, so a table that has few of them never gets a filter.
  */
+
+import type { Clock } from '../../../base/clock.ts';
 import type { VerifiedRecords } from '../verification/verified-records.ts';
 import { EncodedKey, type Memtable } from './memtable.ts';
 
@@ -57,14 +59,16 @@ function bitsOf(hash: number): number {
 export class KeyFilter {
   readonly #stored: VerifiedRecords;
   readonly #maxBytes: number;
+  readonly #clock: Clock;
   /** Null until the first scan has ended. It stays in use while its successor is built. */
   #complete: BloomFilter | null = null;
   #scan: { readonly filter: BloomFilter; after: string | null } | null = null;
   #misses = 0;
 
-  constructor(stored: VerifiedRecords, maxBytes: number) {
+  constructor(stored: VerifiedRecords, maxBytes: number, clock: Clock) {
     this.#stored = stored;
     this.#maxBytes = maxBytes;
+    this.#clock = clock;
   }
 
   /** Whether LMDB certainly lacks a key. The memtables must not have it. */
@@ -85,13 +89,13 @@ export class KeyFilter {
     this.#scan ??= this.#begin();
     const scan = this.#scan;
     if (scan === null) return;
-    const deadline = performance.now() + SCAN_STEP.maxMs;
+    const deadline = this.#clock.monotonic() + SCAN_STEP.maxMs;
     let records = 0;
     for (const { key } of this.#stored.after(scan.after)) {
       scan.filter.add(EncodedKey.ofText(key).hash);
       scan.after = key;
       records += 1;
-      if (records === SCAN_STEP.records || (records % 16 === 0 && performance.now() > deadline)) return;
+      if (records === SCAN_STEP.records || (records % 16 === 0 && this.#clock.monotonic() > deadline)) return;
     }
     [this.#complete, this.#scan] = [scan.filter, null];
   }

@@ -4,6 +4,7 @@
  */
 import type { RootDatabase, Transaction } from 'lmdb';
 import { ByteReader } from '../../../base/bytes.ts';
+import type { Clock } from '../../../base/clock.ts';
 import { compareNames } from '../../register/name-order.ts';
 import { type CorruptStoreError, unlessDamaged } from '../errors.ts';
 import { encodeRecord, type OnDamage, type TableLocation } from '../lmdb/lmdb-format.ts';
@@ -65,7 +66,7 @@ export class Table {
   skippedTombstones = 0;
   /** The record in `current` that the latest `readEncoded` has found, or 0. */
   foundAt: RecordAt = 0;
-  readonly faults = new PageFaults();
+  readonly faults: PageFaults;
   readonly #maxKeyBytes: number | undefined;
   readonly #filter: KeyFilter | null;
   /** Whether the checkpoint of `previous` is postponed, so that no other thread reads it. */
@@ -78,7 +79,7 @@ export class Table {
   constructor(
     location: TableLocation,
     root: RootDatabase,
-    options: TableOptions,
+    options: TableOptions & { readonly clock: Clock },
     { maxKeyBytes, filterBytes }: TableLimits = {},
   ) {
     this.#maxKeyBytes = maxKeyBytes;
@@ -86,7 +87,8 @@ export class Table {
     this.name = location.name;
     this.onDamage = location.onDamage;
     this.stored = new VerifiedRecords(location, root, options);
-    this.#filter = filterBytes === undefined ? null : new KeyFilter(this.stored, filterBytes);
+    this.faults = new PageFaults(options.clock);
+    this.#filter = filterBytes === undefined ? null : new KeyFilter(this.stored, filterBytes, options.clock);
   }
 
   /** Starts a generation. `previous` is dropped, so it must have been checkpointed. */

@@ -46,8 +46,8 @@ export interface Layout {
 interface Extent {
   /** How many leaves of named databases may be read. The others are only checked to be within the file. */
   readonly maxLeaves?: number;
-  /** No more of them are read after this time, by `performance.now()`. */
-  readonly deadline?: number;
+  /** No more of them are read once this returns true. */
+  readonly isLate?: () => boolean;
 }
 
 interface DataFile {
@@ -64,7 +64,7 @@ interface PageReader {
   readonly count: number;
   readonly isUsed: Uint8Array;
   leavesLeft: number;
-  readonly deadline: number;
+  readonly isLate: () => boolean;
 }
 
 /**
@@ -95,7 +95,7 @@ export function verifyDataFile(name: string, extent: Extent = {}): Layout {
   }
 }
 
-function verify(file: DataFile, { maxLeaves = Infinity, deadline = Infinity }: Extent): Layout {
+function verify(file: DataFile, { maxLeaves = Infinity, isLate = () => false }: Extent): Layout {
   if (file.bytes === 0) throw corruption(file.name, 'it is empty');
   const first = readMeta(file, 0);
   const second = readMeta(file, first.pageSize);
@@ -111,7 +111,7 @@ function verify(file: DataFile, { maxLeaves = Infinity, deadline = Infinity }: E
     count,
     isUsed,
     leavesLeft: maxLeaves,
-    deadline,
+    isLate,
   };
   const freeRecords: Buffer[] = [];
   visitTree(pages, latest.freePages, (node) => {
@@ -172,7 +172,7 @@ function visitPage(pages: PageReader, number: number, height: number, visitNode:
   pages.isUsed[number] = 1;
   // Most leaves need only their header, so they share one buffer.
   const needsOnlyHeader = height === 1 && visitNode === null;
-  if (needsOnlyHeader && (pages.leavesLeft <= 0 || performance.now() > pages.deadline)) return Number.NaN;
+  if (needsOnlyHeader && (pages.leavesLeft <= 0 || pages.isLate())) return Number.NaN;
   if (needsOnlyHeader) pages.leavesLeft -= 1;
   const page = needsOnlyHeader ? leafHeader : Buffer.alloc(pages.size);
   readInto(page, pages.file, number * pages.size);

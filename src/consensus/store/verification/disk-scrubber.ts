@@ -12,6 +12,7 @@
  */
 import { constants, statSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
+import type { Clock } from '../../../base/clock.ts';
 import { StoreError } from '../errors.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { Writer } from '../lmdb/writer.ts';
@@ -36,6 +37,7 @@ export interface ScrubbedFiles {
   readonly journal: Journal;
   readonly writer: Pick<Writer, 'target' | 'quietPeriod'>;
   readonly onDamage: (error: StoreError) => void;
+  readonly clock: Clock;
 }
 
 export class DiskScrubber {
@@ -50,25 +52,28 @@ export class DiskScrubber {
   readonly #inodes: ReadonlyMap<string, bigint>;
   #pass: Steps | null = this.#scrub();
   #step: Promise<void> | null = null;
-  #began = performance.now();
-  #verifiedAsOf = this.#began;
+  #began: number;
+  #verifiedAsOf: number;
   #isDirect = true;
   #isClosed = false;
 
   constructor(files: ScrubbedFiles) {
     this.#files = files;
+    this.#began = files.clock.monotonic();
+    this.#verifiedAsOf = this.#began;
     const paths = [...files.journal.paths, files.writer.target.file];
     this.#inodes = new Map(paths.map((path) => [path, statSync(path, { bigint: true }).ino]));
   }
 
   /** Milliseconds since the last complete pass began, or since the store was opened if there was none. */
   get age(): number {
-    return performance.now() - this.#verifiedAsOf;
+    return this.#files.clock.monotonic() - this.#verifiedAsOf;
   }
 
   /** Call this every SCRUB_INTERVAL_MS. It starts nothing while a step is in flight. Resolves with whether the pass is over. */
-  async step(now = performance.now()): Promise<boolean> {
+  async step(): Promise<boolean> {
     if (this.#isClosed) return true;
+    const now = this.#files.clock.monotonic();
     if (this.#pass === null && now - this.#began >= PERIOD_MS)
       [this.#pass, this.#began] = [this.#scrub(), now];
     if (this.#step !== null) return false;

@@ -191,8 +191,9 @@ async function serveExport({ app, client, args }: Call, ctx: Context): Promise<H
     // A token can be revoked while its export is running.
     if (!client.may('read', '')) ctx.res.destroy();
   };
-  const file = writeBackup({ consistency, source: app.service.self ?? 'unconfigured' }, result, nextTurn);
-  await streamSnapshot(ctx, app.service.clock, result, file, {
+  const { self, clock } = app.service;
+  const file = writeBackup({ consistency, source: self ?? 'unconfigured', clock }, result, nextTurn);
+  await streamSnapshot(ctx, clock, result, file, {
     'Content-Type': 'application/x-ndjson',
     'Counter-Consistency': consistency,
   });

@@ -9,6 +9,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Readable } from 'node:stream';
+import type { Clock } from '../../../base/clock.ts';
 import type { Log } from '../../../base/observe/log.ts';
 
 /** What a folder contains, in no particular order. Names have no slash, and sizes are in bytes. */
@@ -32,6 +33,7 @@ export interface BucketOptions {
   /** Files never change, so a later version of one is damage, and its first version undoes that. */
   readonly readsFirstVersions: boolean;
   readonly log: Log;
+  readonly clock: Clock;
 }
 
 /**

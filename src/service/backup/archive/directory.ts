@@ -3,6 +3,7 @@ import { constants } from 'node:fs';
 import { access, chmod, mkdir, open, readdir, realpath, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
+import { type Clock, SYSTEM_CLOCK } from '../../../base/clock.ts';
 import { PRIVATE_MODE } from '../../../base/runtime/private-file.ts';
 import { syncDirectory, Watchdog } from '../../../consensus/index.ts';
 import { type Archive, type FolderContents, NotMounted } from './archive.ts';
@@ -27,10 +28,10 @@ export class DirectoryArchive implements Archive {
   /** Set from a timeout until that operation ends. */
   #hang: Error | null = null;
 
-  constructor(directory: string, timeoutMs = TIMEOUT_MS) {
+  constructor(directory: string, clock: Clock = SYSTEM_CLOCK) {
     this.#root = resolve(directory);
-    this.#watchdog = new Watchdog(timeoutMs, () => {
-      this.#hang ??= new Error(`${this.#root} has not responded for ${timeoutMs / 1_000} s`);
+    this.#watchdog = new Watchdog(TIMEOUT_MS, clock, () => {
+      this.#hang ??= new Error(`${this.#root} has not responded for ${TIMEOUT_MS / 1_000} s`);
       return this.#hang;
     });
   }

@@ -1,3 +1,4 @@
+import { type Clock, SYSTEM_CLOCK } from '../../../base/clock.ts';
 import type { Log } from '../../../base/observe/log.ts';
 import { throttled } from '../../../base/observe/throttle.ts';
 import { bucketIn } from '../../settings.ts';
@@ -12,18 +13,23 @@ const COMMAND_PATIENCE: Patience = { first: 20_000, upload: 300_000, other: 300_
 const NOTICE_INTERVAL_MS = 10_000;
 
 /** Opens the location for a node, which sees the files as they are now. */
-export function openArchive(location: string, log: Log = () => {}): Promise<Archive> {
-  return open(location, { patience: NODE_PATIENCE, readsFirstVersions: false, log });
+export function openArchive(
+  location: string,
+  log: Log = () => {},
+  clock: Clock = SYSTEM_CLOCK,
+): Promise<Archive> {
+  return open(location, { patience: NODE_PATIENCE, readsFirstVersions: false, log, clock });
 }
 
 /** Opens the location for a command, which sees each file as it was first stored. `warn` gets sentences for the user. */
 export function openToRestore(
   location: string,
   warn: (text: string) => void = console.error,
+  clock: Clock = SYSTEM_CLOCK,
 ): Promise<Archive> {
   const print: Log = (_level, _event, { reason, advice } = {}) => warn(`Warning: ${reason}. ${advice}`);
-  const log = throttled(print, { intervalMs: NOTICE_INTERVAL_MS });
-  return open(location, { patience: COMMAND_PATIENCE, readsFirstVersions: true, log });
+  const log = throttled(print, { intervalMs: NOTICE_INTERVAL_MS, clock });
+  return open(location, { patience: COMMAND_PATIENCE, readsFirstVersions: true, log, clock });
 }
 
 /**
@@ -32,6 +38,6 @@ export function openToRestore(
  */
 async function open(location: string, options: BucketOptions): Promise<Archive> {
   const bucket = bucketIn(location);
-  if (bucket === null) return new DirectoryArchive(location);
+  if (bucket === null) return new DirectoryArchive(location, options.clock);
   return new (await import('./s3.ts')).BucketArchive(bucket.name, bucket.prefix, options);
 }

@@ -38,7 +38,7 @@ export class BucketArchive implements Archive {
   readonly #versionIds = new Map<string, string | undefined>();
   #client: BucketClient | undefined;
   #readsVersions: boolean;
-  /** On the `performance.now()` clock. */
+  /** On the monotonic clock. */
   #lifecycleCheckAt = 0;
 
   /** `prefix` is empty, or ends with a slash. */
@@ -141,8 +141,8 @@ export class BucketArchive implements Archive {
 
   /** It is created on first use, so that an invalid variable fails the backups and not the node. */
   get #sdk(): S3Client {
-    const { patience, log } = this.#options;
-    this.#client ??= new BucketClient(patience, (error, key) =>
+    const { patience, log, clock } = this.#options;
+    this.#client ??= new BucketClient(patience, clock, (error, key) =>
       log('debug', 'backup request retried', { reason: this.#describe(key, error), advice: 'Retrying.' }),
     );
     return this.#client.sdk;
@@ -175,8 +175,9 @@ export class BucketArchive implements Archive {
   }
 
   async #checkLifecycle(): Promise<void> {
-    if (performance.now() < this.#lifecycleCheckAt) return;
-    this.#lifecycleCheckAt = performance.now() + LIFECYCLE_CHECK_MS;
+    const now = this.#options.clock.monotonic();
+    if (now < this.#lifecycleCheckAt) return;
+    this.#lifecycleCheckAt = now + LIFECYCLE_CHECK_MS;
     try {
       const reason = await whyDeletedFilesStay(this.#sdk, this.#bucket, this.#prefix);
       if (reason !== null)

@@ -2,8 +2,8 @@
 import { hash } from 'node:crypto';
 import { homedir } from 'node:os';
 import { Readable } from 'node:stream';
-import { setTimeout as pause } from 'node:timers/promises';
 import { type PutObjectCommandInput, S3Client } from '@aws-sdk/client-s3';
+import type { Clock } from '../../../../base/clock.ts';
 import type { Patience } from '../archive.ts';
 import { type Connections, connectionsFor } from './connections.ts';
 import { AwsCredentials } from './credentials.ts';
@@ -23,18 +23,20 @@ export class BucketClient {
   readonly sdk: S3Client;
   readonly #credentials: AwsCredentials;
   readonly #patience: Patience;
+  readonly #clock: Clock;
   readonly #onRetry: (error: unknown, key: string) => void;
   readonly #closing = new AbortController();
   #hasResponded = false;
 
   /** Throws if an environment variable is invalid. `onRetry` is called once for each request that has to wait. */
-  constructor(patience: Patience, onRetry: (error: unknown, key: string) => void) {
+  constructor(patience: Patience, clock: Clock, onRetry: (error: unknown, key: string) => void) {
     const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3 } = process.env;
     ensureHome();
     const connections = connectionsFor(process.env);
     this.#patience = patience;
+    this.#clock = clock;
     this.#onRetry = onRetry;
-    this.#credentials = new AwsCredentials(connections);
+    this.#credentials = new AwsCredentials(connections, clock);
     let region: Promise<string> | undefined;
     this.sdk = new S3Client({
       region: () => (region ??= configuredRegion(connections).catch(() => DEFAULT_REGION)),
@@ -82,16 +84,17 @@ export class BucketClient {
   /** The SDK's own three attempts are over within a second. Every request of an archive is safe to repeat. */
   async #retried<T>(send: () => Promise<T>, isUpload: boolean, key: string): Promise<T> {
     const { first, upload, other } = this.#patience;
-    const began = performance.now();
+    const began = this.#clock.monotonic();
     for (let retries = 0; ; retries += 1) {
       try {
         return await this.#withCurrentCredentials(send);
       } catch (error) {
-        const left = began + (!this.#hasResponded ? first : isUpload ? upload : other) - performance.now();
+        const patience = !this.#hasResponded ? first : isUpload ? upload : other;
+        const left = began + patience - this.#clock.monotonic();
         if (left <= 0 || !isTransient(error) || this.#closing.signal.aborted) throw error;
         if (retries === 0) this.#onRetry(error, key);
         const delay = Math.min(PAUSE_MS.min * 2 ** retries, PAUSE_MS.max) * (1 - Math.random() / 2);
-        await pause(Math.min(delay, left), null, { signal: this.#closing.signal });
+        await this.#clock.pause(Math.min(delay, left), { signal: this.#closing.signal });
       }
     }
   }

@@ -1,4 +1,5 @@
 import { defaultProvider } from '@aws-sdk/credential-provider-node';
+import type { Clock } from '../../../../base/clock.ts';
 import type { Connections } from './connections.ts';
 
 /** Credentials that don't say when they expire, such as those in ~/.aws/credentials, are read again after this long. */
@@ -13,12 +14,15 @@ export class AwsCredentials {
   /** The latest ones. */
   identity: Identity | undefined;
   readonly #connections: Connections;
+  readonly #clock: Clock;
   #provider: Provider;
   #request: Request;
-  /** On the `performance.now()` clock. */
-  #loadedAt = performance.now();
+  /** On the monotonic clock. */
+  #loadedAt: number;
 
-  constructor(connections: Connections) {
+  constructor(connections: Connections, clock: Clock) {
+    this.#clock = clock;
+    this.#loadedAt = clock.monotonic();
     this.#connections = connections;
     this.#provider = this.#newProvider();
   }
@@ -27,14 +31,14 @@ export class AwsCredentials {
   readonly provide = async (request?: Request): Promise<Identity> => {
     this.#request = request;
     const isPermanent = this.identity?.expiration === undefined;
-    if (isPermanent && performance.now() - this.#loadedAt > MAX_AGE_MS) await this.reload();
+    if (isPermanent && this.#clock.monotonic() - this.#loadedAt > MAX_AGE_MS) await this.reload();
     this.identity = await this.#provider(request);
-    return { ...this.identity, expiration: new Date() };
+    return { ...this.identity, expiration: new Date(0) };
   };
 
   /** If that fails, as it does while a file is half written, the previous ones stay in use. */
   async reload(): Promise<void> {
-    this.#loadedAt = performance.now();
+    this.#loadedAt = this.#clock.monotonic();
     const provider = this.#newProvider();
     try {
       this.identity = await provider(this.#request);

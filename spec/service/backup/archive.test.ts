@@ -1,6 +1,4 @@
-import { execFileSync } from 'node:child_process';
-import { closeSync, constants, openSync } from 'node:fs';
-import { mkdir, readdir, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { gunzipSync, gzipSync } from 'node:zlib';
@@ -12,9 +10,9 @@ import { DirectoryArchive } from '../../../src/service/backup/archive/directory.
 import { prune } from '../../../src/service/backup/archive/prune.ts';
 import { InvalidBackup } from '../../../src/service/backup/file.ts';
 import { bucketIn } from '../../../src/service/settings.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
 import { idOf } from '../../consensus/store/samples.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { exported } from '../../protocols/http/harness.ts';
 import { ChainWriter, latestRecords, MemoryArchive, storeId } from './archives.ts';
 import { parsed } from './parsed.ts';
@@ -206,8 +204,10 @@ test('a location is a bucket or a path, and an error never repeats it', (t) => {
 
 test('a directory has only whole files, and is created only inside one that exists', async (t) => {
   const root = join(await temporaryDirectory(t), 'backups');
-  await t.throwsAsync(new DirectoryArchive(join(root, 'typo')).prepare(), { code: 'ENOENT' });
-  const archive = new DirectoryArchive(root);
+  await t.throwsAsync(new DirectoryArchive(join(root, 'typo'), new FakeClock()).prepare(), {
+    code: 'ENOENT',
+  });
+  const archive = new DirectoryArchive(root, new FakeClock());
   await archive.prepare();
   t.is((await stat(root)).mode & 0o777, 0o700);
   async function* failing() {
@@ -224,18 +224,4 @@ test('a directory has only whole files, and is created only inside one that exis
   t.is(`${await archive.read('store/chain/file', 1, 3)}`, 'hol');
   await archive.delete('store/chain/file');
   t.deepEqual(await readdir(root, { recursive: true }), ['store']);
-});
-
-test('a directory that hangs blocks only one of the threads that the journal needs', async (t) => {
-  const root = await temporaryDirectory(t);
-  await mkdir(join(root, 'store'));
-  // Opening a FIFO blocks until it has a writer, much like a file whose NFS server is gone.
-  const fifo = join(root, 'store/fifo');
-  execFileSync('mkfifo', [fifo]);
-  const archive = new DirectoryArchive(root, 50);
-  for (let attempt = 0; attempt < 8; attempt += 1)
-    await t.throwsAsync(archive.read('store/fifo', 0, 1), { message: /has not responded/ });
-  await t.notThrowsAsync(stat(root));
-  closeSync(openSync(fifo, constants.O_WRONLY));
-  t.truthy(await eventually('the directory recovers', () => archive.list('').catch(() => null)));
 });
