@@ -14,6 +14,7 @@ import { formatTokens, TokenReloader } from '../../../src/service/auth/tokens.ts
 import { settingOptions } from '../../../src/service/settings.ts';
 import { LAUNCHER } from '../../../testbed/built.ts';
 import { quorate } from '../../../testbed/cluster/quorate.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { serve } from '../../protocols/http/harness.ts';
 import { listOf } from '../../service/auth/access.ts';
 
@@ -36,9 +37,9 @@ async function saved(name: string, text: string) {
 
 test('a token file may have a byte order mark and CRLF, and one in UTF-16 is told so', async (t) => {
   const { marked, wide } = await saved('tokens.json', formatTokens(listOf({ shop: { add: ['shop/'] } })));
-  (await TokenReloader.start(marked, () => {})).close();
+  (await TokenReloader.start(marked, () => {}, new FakeClock())).close();
   await t.throwsAsync(
-    TokenReloader.start(wide, () => {}),
+    TokenReloader.start(wide, () => {}, new FakeClock()),
     { message: /UTF-16/ },
   );
   t.regex((await quorate('tokens', 'list', '--file', marked)).output, /^shop +- +shop\//m);

@@ -8,6 +8,7 @@ import { billingLoss, loadPolicies, PolicyReloader } from '../../../src/counter/
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { quorate } from '../../../testbed/cluster/quorate.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
+import { pausingWith } from '../../pausing.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 import { tokensOf } from '../../service/auth/access.ts';
 
@@ -28,17 +29,16 @@ test('only a valid file that has stopped changing takes effect', async (t) => {
   const max = () => target.policies.match('a')?.resolve('', 0).bounds.max;
   const events: string[] = [];
   const laterWrites = ['10', '100'];
-  class Reloader extends PolicyReloader {
-    protected override async settle() {
-      const next = laterWrites.shift();
-      if (next !== undefined) await writeFile(file, yaml(next));
-    }
-  }
-  const reloader = new Reloader(
+  const clock = pausingWith(async () => {
+    const next = laterWrites.shift();
+    if (next !== undefined) await writeFile(file, yaml(next));
+  });
+  const reloader = new PolicyReloader(
     loaded,
     target,
     EMPTY_DISK,
     (_, message, fields) => void events.push(`${message}: ${fields?.reason ?? max()}`),
+    clock,
   );
   const after = async (change: Promise<void>) => {
     await change;
@@ -61,13 +61,16 @@ test('a node says what to do when a reload turns on history, or changes the bill
   const file = await fileWith(t, '5');
   const loaded = await loadPolicies(file);
   const warnings: string[] = [];
-  class Reloader extends PolicyReloader {
-    protected override async settle() {}
-  }
   const target = { policies: loaded.policies, isPolicyFileRejected: false };
-  const reloader = new Reloader(loaded, target, EMPTY_DISK, (level, message, fields) => {
-    if (level === 'warn') warnings.push(`${message}: ${fields?.advice}`);
-  });
+  const reloader = new PolicyReloader(
+    loaded,
+    target,
+    EMPTY_DISK,
+    (level, message, fields) => {
+      if (level === 'warn') warnings.push(`${message}: ${fields?.advice}`);
+    },
+    pausingWith(),
+  );
   const after = async (limit: string, history = 'history: 2,') => {
     await writeFile(file, `policies: { a: { prefix: a, expire: never, ${history} limit: ${limit} } }`);
     await reloader.reload();
@@ -97,9 +100,6 @@ async function nodeWith(t: ExecutionContext, before: string) {
   await writeFile(file, `policies: { ${before} }`);
   const { port, service } = await serve(t);
   const events: string[] = [];
-  class Reloader extends PolicyReloader {
-    protected override async settle() {}
-  }
   const { store } = service.cluster.testNode(service.node.id);
   const searches: string[] = [];
   const namesUnder = (prefix: string) => {
@@ -107,9 +107,15 @@ async function nodeWith(t: ExecutionContext, before: string) {
     return storedNames(store, prefix);
   };
   const disk = { ...EMPTY_DISK, namesUnder };
-  const reloader = new Reloader(await loadPolicies(file), service, disk, (level, message, fields) => {
-    if (level !== 'info') events.push(`${message}: ${fields?.reason ?? fields?.advice}`);
-  });
+  const reloader = new PolicyReloader(
+    await loadPolicies(file),
+    service,
+    disk,
+    (level, message, fields) => {
+      if (level !== 'info') events.push(`${message}: ${fields?.reason ?? fields?.advice}`);
+    },
+    pausingWith(),
+  );
   t.teardown(() => reloader.close());
   const write = (policies: string) => writeFile(file, `policies: { ${policies} }`);
   return {

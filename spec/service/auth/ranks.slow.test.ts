@@ -1,17 +1,16 @@
 /** No number of customers' tokens can use up what billing, backups and administration need. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { MAX_CONCURRENT_LISTS, MAX_WAITING, MAX_WATCHERS } from '../../../src/base/limits.ts';
 import { ConnectionLimits } from '../../../src/base/overload/connection-limits.ts';
 import type { Request, Result } from '../../../src/service/api/execute.ts';
 import type { Client } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
 import { apiOf, type Call, TestService } from '../../app/node/test-service.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { ask, connectRaw, get, serve } from '../../protocols/http/harness.ts';
+import { until } from '../../until.ts';
 import { listOf, tokensOf } from './access.ts';
 
 const some = (kind: string) => Array.from({ length: 8 }, (_, at) => `${kind}${at}`);
@@ -87,7 +86,7 @@ test("customers' reports take no surveys or slots from billing and backups", asy
   for (const token of CUSTOMERS) t.is(await flood(token, `/usage?prefix=${token}`, 4), 503);
   t.is(await flood('backup', '/export', 3), 503);
   // The rejection can overtake the admitted exports, whose turn comes once the connections are accepted.
-  await eventually('the admitted requests have begun', async () => held.length >= 4 || null);
+  await until(() => held.length >= 4);
   t.is(held.length, 4);
   state.holds = false;
   t.deepEqual([await status('billing', '/usage?prefix=api:'), await status('ops', '/export')], [200, 200]);
@@ -152,8 +151,6 @@ test("customers' sums leave room for billing's", async (t) => {
 });
 
 test("customers' connections leave room for billing's and an admin's", async (t) => {
-  const now = mock.method(performance, 'now', () => 0);
-  t.teardown(() => now.mock.restore());
   const { port } = await start(t, {
     clients: new ConnectionLimits({ limit: 8, full() {} }, new FakeClock()),
   });

@@ -2,7 +2,10 @@ import { mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import type { Log } from '../../../src/base/observe/log.ts';
 import { formatTokens, hashOf, TokenReloader } from '../../../src/service/auth/tokens.ts';
+import { FakeClock } from '../../fake-clock.ts';
+import { until } from '../../until.ts';
 
 async function directory(t: ExecutionContext): Promise<string> {
   const path = await mkdtemp(join(tmpdir(), 'quorate-tokens-'));
@@ -16,41 +19,36 @@ const text = (...names: string[]) =>
 /** Watches the token file and collects its log events. */
 async function follow(t: ExecutionContext, file: string) {
   const events: string[] = [];
-  let onEvent = () => {};
-  const reloader = await TokenReloader.start(
-    file,
-    (level, event, fields) => {
-      events.push(`${level} ${event} ${fields?.tokens ?? fields?.reason}`);
-      onEvent();
-    },
-    1,
-  );
-  // The reloader's own timer doesn't keep the process alive.
-  const keepAlive = setInterval(() => {}, 60_000);
-  t.teardown(() => {
-    clearInterval(keepAlive);
-    reloader.close();
-  });
+  const clock = new FakeClock();
+  const log: Log = (level, event, fields) =>
+    events.push(`${level} ${event} ${fields?.tokens ?? fields?.reason}`);
+  const reloader = await TokenReloader.start(file, log, clock);
+  t.teardown(() => reloader.close());
+  /** The one line that the next two checks of the file log. */
   const next = async () => {
-    if (events.length === 0) await new Promise<void>((resolve) => (onEvent = resolve));
-    return events.shift() ?? '';
+    for (const _ of [1, 2]) {
+      clock.advance(1_000);
+      await until(() => clock.pending.length > 0);
+    }
+    t.is(events.length, 1);
+    return events.pop() ?? '';
   };
-  return { next, events, knows: (name: string) => reloader.tokens.authenticate(name, null) !== null };
+  return { next, knows: (name: string) => reloader.tokens.authenticate(name, null) !== null };
 }
 
 test('a node does not start if its token file is missing or invalid', async (t) => {
   const file = join(await directory(t), 'tokens.json');
-  const start = () => TokenReloader.start(file, () => {});
+  const start = () => TokenReloader.start(file, () => {}, new FakeClock());
   t.regex((await t.throwsAsync(start))?.message ?? '', /^cannot read the tokens in .*tokens\.json/);
   await writeFile(file, '[{}]');
   t.regex((await t.throwsAsync(start))?.message ?? '', /^cannot use the tokens in .*tokens\.json/);
-  await t.throwsAsync(TokenReloader.start(join(file, '..'), () => {}));
+  await t.throwsAsync(TokenReloader.start(join(file, '..'), () => {}, new FakeClock()));
 });
 
 test('the token file is reloaded when it changes, and an invalid one is ignored', async (t) => {
   const file = join(await directory(t), 'tokens.json');
   await writeFile(file, text('a'));
-  const { next, events, knows } = await follow(t, file);
+  const { next, knows } = await follow(t, file);
   t.true(knows('a'));
 
   await writeFile(`${file}.new`, text('b', 'c'));
@@ -66,7 +64,6 @@ test('the token file is reloaded when it changes, and an invalid one is ignored'
   await rm(file);
   // The same error is logged once, but a different one is logged again.
   t.regex(await next(), /^error tokens not read cannot read the tokens in .*: ENOENT/);
-  t.deepEqual(events, []);
   t.true(knows('b'));
 
   await writeFile(`${file}.new`, text('b', 'c'));

@@ -7,6 +7,7 @@ import {
   type Token,
   Tokens,
 } from '../../../src/service/auth/tokens.ts';
+import { FakeClock } from '../../fake-clock.ts';
 
 const NOTHING = { read: [], add: [], admin: false };
 
@@ -112,7 +113,10 @@ test('a connected client gets new permissions immediately, and loses them when i
 
 test('failed authentication is throttled, and names the token without revealing a secret', (t) => {
   const lines: string[] = [];
-  const tokens = new Tokens((_level, _event, fields) => lines.push(`${fields?.token}: ${fields?.reason}`));
+  const tokens = new Tokens(
+    (_level, _event, fields) => lines.push(`${fields?.token}: ${fields?.reason}`),
+    new FakeClock(),
+  );
   for (const name of ['old', 'new'])
     tokens.replace(parseTokens(JSON.stringify([{ name, sha256: hashOf(`${name} secret`) }])));
   const attempts = [

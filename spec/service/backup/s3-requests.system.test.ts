@@ -20,6 +20,7 @@ import { authority, identity } from '../../base/security/credentials.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { needing } from '../../needs.ts';
+import { pausingWith } from '../../pausing.ts';
 import { failure, SLOW_DOWN, StrictBucket } from './strict-bucket.ts';
 
 const s3Test = needing({ SeaweedFS: hasSeaweedFs }, test);
@@ -38,9 +39,6 @@ async function closing(t: ExecutionContext, opening: Archive | Promise<Archive>)
   t.teardown(() => archive.close());
   return archive;
 }
-
-/** Retries follow at once, and take no time. */
-const withoutPauses = () => Object.assign(new FakeClock(), { pause: async () => {} });
 
 const put = (archive: Archive, path: string, content = SMALL) => archive.put(path, Readable.from([content]));
 
@@ -167,7 +165,7 @@ s3Test('each request outlasts the attempts of the SDK, also if its response brea
   const warnings: string[] = [];
   const archive = await closing(
     t,
-    openToRestore(bucket.location, (text) => warnings.push(text), withoutPauses()),
+    openToRestore(bucket.location, (text) => warnings.push(text), pausingWith()),
   );
   for (const fault of [
     SLOW_DOWN,
@@ -187,7 +185,7 @@ s3Test('each request outlasts the attempts of the SDK, also if its response brea
 s3Test('a command retries for minutes, and a node for seconds', async (t) => {
   const bucket = await StrictBucket.start(t, store);
   process.env.AWS_MAX_ATTEMPTS = '1';
-  const clock = withoutPauses();
+  const clock = pausingWith();
   const [node, command] = [
     await closing(
       t,

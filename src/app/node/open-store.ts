@@ -66,6 +66,7 @@ export async function openStore(
         setAside: (damage, kept) =>
           log('error', 'damaged data set aside', { reason: explain(damage), kept, advice: REPAIR_ADVICE }),
         machine: COUNTER_MACHINE,
+        clock,
         endPhase: phases.end,
         damaged: damaged.resolve,
         directory,

@@ -46,7 +46,7 @@ export async function readPolicies(file: string | undefined, directory: string, 
     );
     if (last === null || loss === null) {
       await save(given?.text ?? null);
-      return given && new PolicyReloader(given, target, disk, log);
+      return given && new PolicyReloader(given, target, disk, log, clock);
     }
     const reason = `${typeof loss === 'string' ? loss : loss.reason}, or delete ${copy} and start the node again`;
     if (given === null) throw new Error(`cannot start without a policy file: ${reason}`);
@@ -54,9 +54,12 @@ export async function readPolicies(file: string | undefined, directory: string, 
     const { policies } = last;
     if (typeof loss === 'string') {
       log('info', 'checking policies', { file, advice: CHECKING_ADVICE });
-      return new PolicyReloader(given, target, disk, log, { policies, loss: null });
+      return new PolicyReloader(given, target, disk, log, clock, { policies, loss: null });
     }
-    const reloader = new PolicyReloader(given, target, disk, log, { policies, loss: { ...loss, reason } });
+    const reloader = new PolicyReloader(given, target, disk, log, clock, {
+      policies,
+      loss: { ...loss, reason },
+    });
     await reloader.reload();
     return reloader;
   };

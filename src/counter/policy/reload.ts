@@ -1,7 +1,8 @@
 /** Loads and reloads the policy file. Only the thread that parses it loads the YAML library. */
 import { once } from 'node:events';
-import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import { LISTED_PER_TURN, MAX_POLICIES_FILE_BYTES } from '../../base/limits.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { quote } from '../../base/observe/quote.ts';
@@ -32,7 +33,7 @@ export interface LoadedPolicies {
 export async function loadPolicies(file: string, known?: LoadedPolicies | null): Promise<LoadedPolicies> {
   const text = await textOf(file);
   if (text === known?.text) return { ...known, file };
-  const parsed = await parseInThread(text, MEMORY.parserMib.start);
+  const parsed = await parseInThread(text, MEMORY.parserMib.start, SYSTEM_CLOCK);
   if (typeof parsed === 'string') throw unusable(file, parsed);
   return { file, text, policies: parsed };
 }
@@ -49,7 +50,12 @@ function unusable(file: string, reason: string): Error {
 }
 
 /** Rejects only if the text is not at fault, so that another attempt may succeed. */
-async function parseInThread(text: string, heapMib: number, ...signals: AbortSignal[]): Promise<Parsed> {
+async function parseInThread(
+  text: string,
+  heapMib: number,
+  clock: Clock,
+  ...signals: AbortSignal[]
+): Promise<Parsed> {
   // By default, V8 reserves hundreds of megabytes for code, which count toward `ulimit -v`.
   const resourceLimits = {
     codeRangeSizeMb: 16,
@@ -63,7 +69,7 @@ async function parseInThread(text: string, heapMib: number, ...signals: AbortSig
     execArgv: [],
     resourceLimits,
   });
-  const timeout = AbortSignal.timeout(POLICIES_PARSE_TIMEOUT_MS);
+  const timeout = clock.timeout(POLICIES_PARSE_TIMEOUT_MS);
   try {
     const [parsed] = await once(worker, 'message', { signal: AbortSignal.any([timeout, ...signals]) });
     return typeof parsed === 'string' ? parsed : new Policies(parsed);
@@ -198,9 +204,10 @@ export class PolicyReloader extends FileReloader<string> {
     target: PolicyHolder,
     disk: PolicyDisk,
     log: Log,
+    clock: Clock,
     fallback?: { readonly policies: Policies; readonly loss: BillingLoss | null },
   ) {
-    super(text);
+    super(text, clock);
     this.#file = file;
     this.#target = target;
     this.#log = log;
@@ -234,18 +241,14 @@ export class PolicyReloader extends FileReloader<string> {
       const text = await textOf(this.#file);
       if (text === this.#lastRead) return text;
       this.#lastRead = text;
-      await this.settle();
+      await this.clock.pause(POLICIES_SETTLE_MS, { signal: this.#closing.signal });
     }
-  }
-
-  protected settle(): Promise<void> {
-    return pause(POLICIES_SETTLE_MS, undefined, { signal: this.#closing.signal });
   }
 
   protected async apply(text: string): Promise<void> {
     const { signal } = this.#closing;
     if (this.#candidate?.text !== text) {
-      const parsed = await parseInThread(text, MEMORY.parserMib.reload, signal);
+      const parsed = await parseInThread(text, MEMORY.parserMib.reload, this.clock, signal);
       this.#candidate = { text, parsed, loss: null };
     }
     signal.throwIfAborted();

@@ -199,18 +199,18 @@ export class TokenReloader extends FileReloader<string> {
   readonly #file: string;
   readonly #log: Log;
 
-  private constructor(file: string, text: string, log: Log) {
-    super(text);
+  private constructor(file: string, text: string, log: Log, clock: Clock) {
+    super(text, clock);
     this.#file = file;
     this.#log = log;
-    this.tokens = new Tokens(log);
+    this.tokens = new Tokens(log, clock);
     this.tokens.replace(parsed(text, file));
   }
 
   /** Rejects if the file is missing or invalid. */
-  static async start(file: string, log: Log, intervalMs = TOKENS_RELOAD_INTERVAL_MS): Promise<TokenReloader> {
-    const reloader = new TokenReloader(file, await textOf(file), log);
-    reloader.poll(intervalMs);
+  static async start(file: string, log: Log, clock: Clock): Promise<TokenReloader> {
+    const reloader = new TokenReloader(file, await textOf(file), log, clock);
+    reloader.poll(TOKENS_RELOAD_INTERVAL_MS);
     return reloader;
   }
 

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { MAX_PLANS, MAX_POLICIES, MIN_MEMORY_BYTES } from '../../../src/base/limits.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
+import { pausingWith } from '../../pausing.ts';
 
 // The budgets are fixed when their module is loaded.
 process.constrainedMemory = () => MIN_MEMORY_BYTES;
@@ -16,19 +17,21 @@ function yaml(plans: number): string {
 }
 
 test('the smallest node reloads only a file that fits beside its load, and starts with a larger one', async (t) => {
-  t.timeout(120_000);
   const file = join(await temporaryDirectory(t), 'policies.yaml');
   await writeFile(file, yaml(MAX_PLANS / MAX_POLICIES));
   const loaded = await loadPolicies(file);
   const disk = { namesUnder: () => [], save: async () => {} };
   const target = { policies: loaded.policies, isPolicyFileRejected: false };
   const reasons: unknown[] = [];
-  class Reloader extends PolicyReloader {
-    protected override async settle() {}
-  }
-  const reloader = new Reloader(loaded, target, disk, (level, _, fields) => {
-    if (level === 'error') reasons.push(fields?.reason);
-  });
+  const reloader = new PolicyReloader(
+    loaded,
+    target,
+    disk,
+    (level, _, fields) => {
+      if (level === 'error') reasons.push(fields?.reason);
+    },
+    pausingWith(),
+  );
   t.teardown(() => reloader.close());
 
   await writeFile(file, `${loaded.text}\n`);
