@@ -11,7 +11,7 @@ import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { parsePolicies } from '../src/counter/policy/file.ts';
 import { LAUNCHER } from '../testbed/built.ts';
-import { freePorts, ProcessCluster } from '../testbed/cluster/processes.ts';
+import { freePorts, PATIENT_PEER_TIMEOUT, ProcessCluster } from '../testbed/cluster/processes.ts';
 import { PYTHON, PYTHON_SETUP } from './client/toolchains.ts';
 import { temporaryDirectory } from './consensus/store/temporary.ts';
 import { blocksOf, sessionOf } from './markdown.ts';
@@ -55,8 +55,7 @@ function start(t: ExecutionContext, command: string, args: readonly string[], cw
 async function startShell(t: ExecutionContext, script: string, directory?: string) {
   const clone = directory ?? (await temporaryDirectory(t));
   await mkdir(join(clone, 'bin'));
-  const patient = `--import '${import.meta.resolve('../testbed/cluster/patient.ts')}'`;
-  const launcher = `#!/bin/sh\nexec '${process.execPath}' ${patient} '${LAUNCHER}' "$@"\n`;
+  const launcher = `#!/bin/sh\nexport QUORATE_PEER_TIMEOUT=${PATIENT_PEER_TIMEOUT}\nexec '${process.execPath}' '${LAUNCHER}' "$@"\n`;
   await writeFile(join(clone, 'bin/quorate'), launcher, { mode: 0o755 });
   return start(t, 'sh', ['-euc', script], clone);
 }

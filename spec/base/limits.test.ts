@@ -3,10 +3,10 @@
 import test from 'ava';
 import {
   BYTES_PER_PAGE,
+  DEFAULT_PEER_TIMEOUT_MS,
   EXPORT_SLOTS,
   FRAME_TARGET_BYTES,
   HEARTBEAT_INTERVAL_MS,
-  HEARTBEAT_TIMEOUT_MS,
   LINK_PROBE_INTERVAL_MS,
   MAX_ALL_OR_NOTHING,
   MAX_ALL_OR_NOTHING_BODY,
@@ -76,7 +76,7 @@ const RELATIONS = {
     MAX_RESERVING_ROUND_MS < MIN_RESERVATION_TICKS * TICK_MS,
   'no timeout follows the distance beyond what proxies are told to wait':
     REQUEST_ROUND_TRIPS * MAX_DISTANCE_MS < 10_000,
-  'a link survives a late heartbeat': HEARTBEAT_TIMEOUT_MS > 2 * HEARTBEAT_INTERVAL_MS,
+  'a link survives a late heartbeat': DEFAULT_PEER_TIMEOUT_MS > 2 * HEARTBEAT_INTERVAL_MS,
   'probes replace heartbeats': LINK_PROBE_INTERVAL_MS < HEARTBEAT_INTERVAL_MS,
   'the group commit delay is shorter than a tick': GROUP_COMMIT_DELAY_MS < TICK_MS,
   'the window of the hottest counters consists of whole intervals': TOP_WINDOW_MS % TOP_INTERVAL_MS === 0,

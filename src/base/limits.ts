@@ -244,8 +244,8 @@ export const LISTEN_BACKLOG = 511;
 export const HEARTBEAT_INTERVAL_MS = 150;
 /** Two clocks agree if they differ by at most this much. It is the default of CockroachDB's --max-offset. */
 export const MAX_CLOCK_SKEW_MS = 500;
-/** A link that has received nothing for this long is closed. It spans several heartbeats, so that one may be late. */
-export const HEARTBEAT_TIMEOUT_MS = 500;
+/** The default and the minimum of --peer-timeout. It spans several heartbeats, so that one may be late. */
+export const DEFAULT_PEER_TIMEOUT_MS = 500;
 /** Above this cluster size, link timings grow in proportion, so that heartbeats cost each node the same CPU. */
 export const UNSCALED_NODES = 10;
 
@@ -260,8 +260,6 @@ export const NODE_TABLE_SIZE = 1_024;
 export const FRAME_TARGET_BYTES = 1_048_576;
 /** How often a node offers its configuration to a peer that has never had a link. */
 export const GOSSIP_INTERVAL_MS = 1_000;
-/** The timeout of each round trip of an HTTP request to a peer: TCP, TLS, the challenge-response and the request. */
-export const PEER_REQUEST_TIMEOUT_MS = 1_000;
 
 // Partial failures
 

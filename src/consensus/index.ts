@@ -118,6 +118,7 @@ export {
   relocated,
 } from './cluster/membership.ts';
 export type { ApplicationMessage, PeerMessage, Transport } from './cluster/messages.ts';
+export { peerTimeouts } from './cluster/peer-timeouts.ts';
 
 // Joining and leaving a cluster, and readiness.
 

@@ -1,5 +1,11 @@
 import { Argument, InvalidArgumentError, Option } from 'commander';
-import { DEFAULT_MAX_ENTRIES, MAX_PRIORITY, MAX_RETENTION_MS, MIN_RETENTION_MS } from '../base/limits.ts';
+import {
+  DEFAULT_MAX_ENTRIES,
+  DEFAULT_PEER_TIMEOUT_MS,
+  MAX_PRIORITY,
+  MAX_RETENTION_MS,
+  MIN_RETENTION_MS,
+} from '../base/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../base/observe/levels.ts';
 import {
   type Address,
@@ -43,6 +49,8 @@ export interface Settings {
   /** Milliseconds. By default, both follow the distances between the nodes. */
   readonly commitTimeout?: number;
   readonly readTimeout?: number;
+  /** For how many milliseconds a peer may be silent. See `PeerTimeouts`. */
+  readonly peerTimeout: number;
   /** For how many milliseconds idempotency keys and holds are remembered, unless a request asks for less. */
   readonly keyRetention: number;
   /** The number of stored idempotency keys and holds from which new ones are rejected. */
@@ -120,14 +128,7 @@ export const settingOptions = (data?: string): readonly Option[] => [
   )
     .default(0)
     .argParser(parseCount(MAX_PRIORITY, 0)),
-  setting(
-    '--commit-timeout <duration>',
-    'how long a write waits for a majority; at most a minute with a key or a hold (default: 1s, or longer between distant nodes)',
-  ).argParser(parseDuration),
-  setting(
-    '--read-timeout <duration>',
-    'how long a linearizable read waits for a majority (default: 5s, or longer between distant nodes)',
-  ).argParser(parseDuration),
+  ...timeoutOptions(),
   policiesOption(),
   ...keyOptions(),
   ...backupOptions(),
@@ -176,6 +177,23 @@ const networkOptions = (): Option[] => [
     '--advertise <address>',
     "this node's address in the node list, if it can't be detected automatically, as behind NAT",
   ).argParser(parseAddress),
+];
+
+const timeoutOptions = (): Option[] => [
+  setting(
+    '--commit-timeout <duration>',
+    'how long a write waits for a majority; at most a minute with a key or a hold (default: 1s, or longer between distant nodes)',
+  ).argParser(parseDuration),
+  setting(
+    '--read-timeout <duration>',
+    'how long a linearizable read waits for a majority (default: 5s, or longer between distant nodes)',
+  ).argParser(parseDuration),
+  setting(
+    '--peer-timeout <duration>',
+    'how long a peer may be silent before it counts as down, from 500ms to 10s',
+  )
+    .default(DEFAULT_PEER_TIMEOUT_MS, '500ms')
+    .argParser(durationWithin('500ms', '10s', '1s or 1500ms')),
 ];
 
 const keyOptions = (): Option[] => [

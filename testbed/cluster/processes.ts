@@ -273,12 +273,23 @@ export class NodeProcess {
   }
 }
 
-/** Makes all nodes that this test file starts wait for peers that the machine has paused, until the result is called. See patient.ts. */
+/** Ten times the default, because a busy machine can pause any process for that long. A killed peer is still noticed at once. */
+export const PATIENT_PEER_TIMEOUT = '5s';
+
+/**
+ * Makes all nodes that this test file starts wait for peers that the machine has paused, until the result is called. It sets a variable,
+ * which `quorate cluster` passes on to its nodes, and which releases without that setting ignore.
+ */
 export function toleratePauses(): () => void {
-  const { nodeFlags, defaultFlags } = NodeProcess;
-  NodeProcess.nodeFlags = ['--import', import.meta.resolve('./patient.ts')];
+  const { defaultFlags } = NodeProcess;
+  const { QUORATE_PEER_TIMEOUT: previous } = process.env;
+  process.env.QUORATE_PEER_TIMEOUT = PATIENT_PEER_TIMEOUT;
   NodeProcess.defaultFlags = ['--commit-timeout', '30s', '--read-timeout', '30s'];
-  return () => void Object.assign(NodeProcess, { nodeFlags, defaultFlags });
+  return () => {
+    NodeProcess.defaultFlags = defaultFlags;
+    if (previous === undefined) delete process.env.QUORATE_PEER_TIMEOUT;
+    else process.env.QUORATE_PEER_TIMEOUT = previous;
+  };
 }
 
 /** Either the same flags for all nodes, or a function of each node's port. */

@@ -45,6 +45,7 @@ test('--version prints the version, and start --help lists options with their en
     'minority',
     'commit-timeout',
     'read-timeout',
+    'peer-timeout',
     'log-level',
   ]) {
     t.true(output.includes(`--${flag}`), flag);

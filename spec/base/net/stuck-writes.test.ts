@@ -39,7 +39,7 @@ const REJECTIONS: Record<string, (socket: Socket) => void> = {
   'HTTP request': (socket) => rejectConnection(socket, problem('not-implemented', 'no'), SYSTEM_CLOCK),
   link(socket) {
     const security = { rejectionReason: () => 'no certificate' } as unknown as Security;
-    const acceptor = new LinkAcceptor(() => null, {} as PeerRegistry, security);
+    const acceptor = new LinkAcceptor(() => null, {} as PeerRegistry, security, SYSTEM_CLOCK);
     acceptor.accept({ socket } as IncomingMessage, socket, Buffer.alloc(0));
   },
 };

@@ -9,9 +9,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Socket, TcpNetConnectOpts } from 'node:net';
 import type { ExecutionContext } from 'ava';
 import { createService, type Service } from '../../../src/app/node/service.ts';
+import { SYSTEM_CLOCK } from '../../../src/base/clock.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS, TICK_MS } from '../../../src/base/limits.ts';
 import { NO_CREDENTIALS } from '../../../src/base/security/credentials.ts';
 import { type OpenOptions, Security } from '../../../src/base/security/security.ts';
+import { peerTimeouts } from '../../../src/consensus/cluster/peer-timeouts.ts';
 import type { Predecessor } from '../../../src/consensus/store/store.ts';
 import { Links } from '../../../src/consensus/transport/links.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
@@ -21,7 +23,6 @@ import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import type { Settings } from '../../../src/service/settings.ts';
 import { eventually } from '../../../testbed/cluster/processes.ts';
-import { FakeClock } from '../../fake-clock.ts';
 import { STOPPED_GAUGES } from '../cluster/clock.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 
@@ -95,7 +96,7 @@ export class Machine {
       this.log += `${JSON.stringify(line)}\n`;
     };
     const service = createService({
-      clock: new FakeClock(),
+      clock: SYSTEM_CLOCK,
       settings: {
         durability: 'disk',
         minority: 'accept',
@@ -115,6 +116,8 @@ export class Machine {
       listening: () => ({ host: '127.0.0.1', port }),
       createLinks: (listener) =>
         new Links({
+          clock: SYSTEM_CLOCK,
+          timeouts: peerTimeouts(),
           machine: COUNTER_MACHINE,
           gauges: STOPPED_GAUGES,
           log,

@@ -1,8 +1,10 @@
-import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
+import { TICK_MS } from '../../../src/base/limits.ts';
+import { peerTimeouts } from '../../../src/consensus/cluster/peer-timeouts.ts';
 import { Reconfiguration } from '../../../src/consensus/membership/reconfiguration.ts';
 import type { ConfigResult } from '../../../src/consensus/membership/results.ts';
 import { configResponse } from '../../../src/protocols/http/routes/config.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { cut, machines } from './machines.ts';
 
@@ -21,11 +23,13 @@ async function change(
   greet = async () => {},
 ): Promise<ConfigResult> {
   const { core } = cluster.testNode('a');
+  const clock = new FakeClock();
   const reconfiguration = new Reconfiguration({
+    clock,
     links: {
       identify: async (asked) => new Map(asked.map((address) => [address, address])),
       helloResults: new Map(),
-      mesh: { nearestFirst: () => 0, isSlow: () => false, farthest: 0 },
+      mesh: { nearestFirst: () => 0, isSlow: () => false, farthest: 0, timeouts: peerTimeouts() },
       requestPeer: async () => ({ status: 200, hello: undefined, body: JSON.stringify(UNCONFIGURED) }),
     },
     greet,
@@ -43,7 +47,7 @@ async function change(
       isDecided = true;
       act();
     }
-    await turn();
+    await clock.elapse(TICK_MS);
   }
   await asked;
   return outcome;

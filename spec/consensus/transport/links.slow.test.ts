@@ -1,7 +1,7 @@
 import { type ChannelListener, subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect, type Socket } from 'node:net';
 import test from 'ava';
-import { HEARTBEAT_TIMEOUT_MS, ticks, UNSCALED_NODES } from '../../../src/base/limits.ts';
+import { DEFAULT_PEER_TIMEOUT_MS, ticks, UNSCALED_NODES } from '../../../src/base/limits.ts';
 import { nodeEndpoint } from '../../../src/consensus/cluster/addresses.ts';
 import { HEARTBEAT } from '../../../src/consensus/codec/frame.ts';
 import { encodeFrame } from '../../../src/consensus/codec/messages.ts';
@@ -397,7 +397,7 @@ test('the heartbeat timeout of an open link scales with the current cluster size
   await until(() => b.links.alive().size === 1);
   const others = Array.from({ length: 2 * UNSCALED_NODES - 2 }, (_, at) => `127.0.1.${at}:9`);
   b.configure([...cluster, ...others], { cluster });
-  tick(2 * ticks(HEARTBEAT_TIMEOUT_MS) - 1, b);
+  tick(2 * ticks(DEFAULT_PEER_TIMEOUT_MS) - 1, b);
   t.deepEqual(downs(b), []);
   tick(1, b);
   t.deepEqual(downs(b), ['heartbeat timeout']);

@@ -12,6 +12,7 @@ import { normalizeNode } from '../../../src/consensus/cluster/addresses.ts';
 import { type Configuration, firstConfiguration } from '../../../src/consensus/cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../../../src/consensus/cluster/instance.ts';
 import type { PeerMessage } from '../../../src/consensus/cluster/messages.ts';
+import { peerTimeouts } from '../../../src/consensus/cluster/peer-timeouts.ts';
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import type { Acks } from '../../../src/consensus/register/acks.ts';
 import { GONE, type Hello, type LinkSettings } from '../../../src/consensus/transport/hello.ts';
@@ -40,6 +41,8 @@ export interface Logged {
 export interface TestNode {
   readonly node: NodeId;
   readonly links: Links;
+  /** Times its requests. The timeouts of its links count ticks instead. */
+  readonly clock: FakeClock;
   readonly server: Server;
   readonly events: LinkEvent[];
   readonly logged: Logged[];
@@ -73,7 +76,10 @@ export async function startNode(
   const failures: { readonly path: string | undefined; readonly error: unknown }[] = [];
   const app = new Koa();
   app.on('error', (error, ctx?: Koa.Context) => void failures.push({ path: ctx?.path, error }));
+  const clock = new FakeClock();
   const links = new Links({
+    clock,
+    timeouts: peerTimeouts(),
     machine: COUNTER_MACHINE,
     log: (level, event, fields = {}) => void logged.push({ level, event, fields }),
     random: () => 0.5,
@@ -116,9 +122,9 @@ export async function startNode(
     socket.once('close', () => sockets.delete(socket));
   };
   const listener = new Listener({
-    clock: new FakeClock(),
+    clock,
     security,
-    clients: new ConnectionLimits(UNLIMITED, new FakeClock()),
+    clients: new ConnectionLimits(UNLIMITED, clock),
     serve(socket) {
       serve(socket);
       for (const connect of connectHttp) connect.call(server, socket);
@@ -135,6 +141,7 @@ export async function startNode(
   const started: TestNode = {
     node,
     links,
+    clock,
     server,
     events,
     logged,

@@ -1,11 +1,13 @@
 import test from 'ava';
-import { PEER_REQUEST_TIMEOUT_MS } from '../../../src/base/limits.ts';
+import { OPEN } from '../../../src/base/security/security.ts';
+import { peerTimeouts } from '../../../src/consensus/cluster/peer-timeouts.ts';
 import { createPeerClient, MAX_PEER_RESPONSE_BYTES } from '../../../src/consensus/transport/peer-client.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { startNode } from './nodes.ts';
 import { serve } from './raw.ts';
 
 test('a response is returned in full, unless it exceeds MAX_PEER_RESPONSE_BYTES', async (t) => {
-  const client = createPeerClient();
+  const client = createPeerClient(new FakeClock());
   const bodies = [
     'nonce',
     'x'.repeat(MAX_PEER_RESPONSE_BYTES),
@@ -26,14 +28,41 @@ test('a response is returned in full, unless it exceeds MAX_PEER_RESPONSE_BYTES'
   stub.close();
 });
 
+/** A timer that is overdue after a pause fires once, however long the pause was. */
+class PausedClock extends FakeClock {
+  resume = () => {};
+
+  override readonly setInterval = (run: () => void, _ms: number) => {
+    this.resume = run;
+    return new FakeClock().setInterval(run, 1);
+  };
+}
+
 test('a pause of this process does not count against the peer', async (t) => {
-  const client = createPeerClient();
+  const clock = new PausedClock();
   const stub = await serve('127.0.0.1', { onRequest: (_, response) => void response.end() });
   t.teardown(() => stub.close());
-  const response = client.requestPeer(stub.node, '/', { timeoutMs: PEER_REQUEST_TIMEOUT_MS });
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PEER_REQUEST_TIMEOUT_MS);
+  const response = createPeerClient(clock).requestPeer(stub.node, '/', { timeoutMs: 1_000 });
+  clock.advance(30_000);
+  clock.resume();
   t.like(await response, { status: 200 });
 });
+
+for (const [peerTimeout, expected] of [
+  [undefined, 1_000],
+  [5_000, 10_000],
+] as const)
+  test(`a request to a silent peer ends after ${expected} ms with ${peerTimeout ?? 'the default'} as the peer timeout`, async (t) => {
+    const [clock, arrived] = [new FakeClock(), Promise.withResolvers()];
+    const stub = await serve('127.0.0.1', { onRequest: arrived.resolve });
+    t.teardown(() => stub.close());
+    const response = createPeerClient(clock, OPEN, peerTimeouts(peerTimeout)).requestPeer(stub.node, '/');
+    await arrived.promise;
+    clock.advance(expected - 1);
+    t.deepEqual(clock.pending, [1]);
+    clock.advance(1);
+    t.is(await response, null);
+  });
 
 test('a peer route responds to HEAD like GET, without the body', async (t) => {
   const { node, kill } = await startNode('127.0.0.1');

@@ -17,6 +17,7 @@ import {
   newCa,
   securityOf,
 } from '../../base/security/credentials.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { numbered, portOf, received, startNode, type TestNode, until } from './nodes.ts';
 
 const secret = 'a'.repeat(32);
@@ -181,7 +182,7 @@ test('a recorded challenge-response cannot be replayed', async (t) => {
   }).listen(0, host);
   await once(proxy, 'listening');
   t.teardown(() => proxy.close());
-  const client = createPeerClient(securityOf({ secret }));
+  const client = createPeerClient(new FakeClock(), securityOf({ secret }));
   t.is((await client.requestPeer(`${host}:${portOf(proxy)}`, '/peer/nonce'))?.body, 'called');
 
   const attacker = connect(port, host);

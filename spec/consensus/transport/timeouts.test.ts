@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test from 'ava';
-import { HEARTBEAT_INTERVAL_MS, HEARTBEAT_TIMEOUT_MS, ticks } from '../../../src/base/limits.ts';
+import { DEFAULT_PEER_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, ticks } from '../../../src/base/limits.ts';
 import { nodeEndpoint, normalizeNode } from '../../../src/consensus/cluster/addresses.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
 import {
@@ -54,7 +54,7 @@ test('both sides detect a network partition by heartbeat timeout, and destroy th
   proxy.cut('both');
   const closed = [...proxy.sockets].map((socket) => once(socket, 'close'));
   t.is(closed.length, 2);
-  tick(ticks(HEARTBEAT_TIMEOUT_MS) - 1, a, b);
+  tick(ticks(DEFAULT_PEER_TIMEOUT_MS) - 1, a, b);
   t.deepEqual([downs(a), downs(b)], [[], []]);
   tick(1, a, b);
   t.deepEqual([downs(a), downs(b)], [['heartbeat timeout'], ['heartbeat timeout']]);
@@ -68,7 +68,7 @@ for (const direction of ['to target', 'to caller'] as const) {
     const { a, b, proxy } = await proxied();
     proxy.cut(direction);
     const [deaf, other] = direction === 'to target' ? [b, a] : [a, b];
-    for (let time = 0; time < ticks(HEARTBEAT_TIMEOUT_MS) - 1; time += 1) {
+    for (let time = 0; time < ticks(DEFAULT_PEER_TIMEOUT_MS) - 1; time += 1) {
       tick(1, a, b);
       await waitTurns(10);
     }
@@ -76,7 +76,7 @@ for (const direction of ['to target', 'to caller'] as const) {
     tick(1, a, b);
     t.deepEqual([downs(deaf), downs(other)], [['heartbeat timeout'], []]);
     // The other side either sees the connection close or times out too.
-    for (let time = 0; time < ticks(HEARTBEAT_TIMEOUT_MS) && downs(other).length === 0; time += 1) {
+    for (let time = 0; time < ticks(DEFAULT_PEER_TIMEOUT_MS) && downs(other).length === 0; time += 1) {
       tick(1, other);
       await waitTurns(10);
     }
@@ -88,7 +88,7 @@ for (const direction of ['to target', 'to caller'] as const) {
 
 test('heartbeats keep an idle link up in both directions', async (t) => {
   const { a, b, proxy } = await proxied();
-  for (let time = 0; time < 3 * ticks(HEARTBEAT_TIMEOUT_MS); time += 1) {
+  for (let time = 0; time < 3 * ticks(DEFAULT_PEER_TIMEOUT_MS); time += 1) {
     tick(1, a, b);
     await waitTurns(10);
   }
@@ -120,7 +120,7 @@ test('a heartbeat is sent only after HEARTBEAT_INTERVAL_MS without a message', a
 test('time during which the process is suspended does not count toward the heartbeat timeout', async (t) => {
   const { a, b, proxy } = await proxied();
   // Block the process: the clock advances, but no tick fires.
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, HEARTBEAT_TIMEOUT_MS + 100);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, DEFAULT_PEER_TIMEOUT_MS + 100);
   tick(1, a, b);
   await waitTurns(10);
   await exchange(a, b);

@@ -1,9 +1,11 @@
 /** Error codes on the paths that the OpenAPI tests don't reach: raw sockets, readiness and forwarded changes. */
 
 import test from 'ava';
+import { peerTimeouts } from '../../../src/consensus/cluster/peer-timeouts.ts';
 import { forward } from '../../../src/consensus/membership/reconfiguration.ts';
 import type { ConfigResult } from '../../../src/consensus/membership/results.ts';
 import { createPeerClient } from '../../../src/consensus/transport/peer-client.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ask, connectRaw, post, serve } from './harness.ts';
 
 for (const [what, request, code] of [
@@ -29,7 +31,7 @@ test('/readyz identifies the member that rejected the node', async (t) => {
 test('a forwarded membership change keeps its result, whatever the message says', async (t) => {
   let result: ConfigResult;
   const self = `127.0.0.1:${(await serve(t, { configure: async () => result })).port}`;
-  const { requestPeer } = createPeerClient();
+  const { requestPeer } = createPeerClient(new FakeClock());
   const reason = 'any text';
   for (result of [
     { type: 'configured', self, changed: false, note: 'two\nlines' },
@@ -42,5 +44,12 @@ test('a forwarded membership change keeps its result, whatever the message says'
     { type: 'undecided', reason },
     { type: 'unavailable', reason },
   ] satisfies ConfigResult[])
-    t.deepEqual(await forward(requestPeer, self, { addresses: [self], forget: [], epoch: null }), result);
+    t.deepEqual(
+      await forward({ requestPeer, mesh: { timeouts: peerTimeouts() } }, self, {
+        addresses: [self],
+        forget: [],
+        epoch: null,
+      }),
+      result,
+    );
 });

@@ -1,4 +1,5 @@
 /** `quorate cluster`: a local cluster for development and testing, with one process per node. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -7,6 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { count as formatCount } from '../../../dashboard/format.ts';
 import { Model } from '../../../dashboard/model.ts';
+import { SYSTEM_CLOCK } from '../../base/clock.ts';
 import { makeNonBlocking } from '../../base/observe/stdio.ts';
 import { MALLOC_SETTINGS, nodeCommand } from '../../base/runtime/node-command.ts';
 import { type Address, DEFAULT_PORT } from '../../consensus/index.ts';
@@ -68,7 +70,7 @@ export async function runCluster(options: ClusterOptions): Promise<number> {
   const ids = Array.from({ length: options.nodes }, (_, index) => idOf(index));
   if (trace) prepareTraces(trace, ids, data);
   const members: LocalMember[] = [];
-  const peers = createPeerClient();
+  const peers = createPeerClient(SYSTEM_CLOCK);
   const stopping = new AbortController();
   const stop = () => {
     stopping.abort();

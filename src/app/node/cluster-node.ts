@@ -150,6 +150,7 @@ export class ClusterNode {
       return { cluster, backup, configuration, stores, moves, drained, isRestored };
     };
     this.cloneDetector = new CloneDetector({
+      clock,
       links: () => this.links,
       remembered: (peer) => this.#core?.status.instanceOf(peer) ?? this.#membership?.peers[peer] ?? null,
       addressOf: (peer) => this.addressOf(peer),

@@ -4,12 +4,13 @@ import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/observe/log.ts';
 import type { CredentialPeers } from '../../base/security/credential-reload.ts';
 import type { Security } from '../../base/security/security.ts';
-import { nodeEndpoint } from '../../consensus/index.ts';
+import { nodeEndpoint, peerTimeouts } from '../../consensus/index.ts';
 import { createPeerClient, type Gauges, ID_PATH, type Links, type MeshOptions } from '../../consensus/io.ts';
 import { COUNTER_MACHINE } from '../../counter/machine.ts';
 import { ScriptCache } from '../../protocols/resp/scripts/cache.ts';
 import { decodeScriptMessage, encodeScriptMessage } from '../../protocols/resp/scripts/peer-messages.ts';
 import { PEER_MESSAGES } from '../../service/api/peer-messages.ts';
+import type { Settings } from '../../service/settings.ts';
 import type { Metrics } from '../../service/statistics/metrics.ts';
 import { BillingExchange } from './billing-exchange.ts';
 import { Departures } from './departures.ts';
@@ -49,6 +50,7 @@ interface LinkParts {
 export function linkOptionsOf(
   parts: LinkParts,
   { billing, departures, regions }: ReturnType<typeof createExchanges>,
+  { peerTimeout }: Settings,
 ) {
   const { security, scripts, metrics, throttledLog } = parts;
   const application: MeshOptions['application'] = {
@@ -67,7 +69,8 @@ export function linkOptionsOf(
       else scripts.receive(from, decodeScriptMessage(message));
     },
   };
-  return { machine: COUNTER_MACHINE, application, security, throttledLog, random: Math.random };
+  const timeouts = peerTimeouts(peerTimeout);
+  return { machine: COUNTER_MACHINE, application, timeouts, security, throttledLog, random: Math.random };
 }
 
 export function gaugesOf(service: () => Service, clock: Clock): Gauges {
@@ -88,7 +91,7 @@ export function peersOf(service: Service): CredentialPeers {
   return {
     host: () => (service.self === null || others().length === 0 ? null : nodeEndpoint(service.self).host),
     async accepting(security) {
-      const { requestPeer } = createPeerClient(security);
+      const { requestPeer } = createPeerClient(service.clock, security, service.node.links.mesh.timeouts);
       const peers = others();
       const answers = await Promise.all(peers.map((peer) => requestPeer(peer, ID_PATH)));
       return peers.filter((_, index) => answers[index]?.status === 200);

@@ -63,6 +63,7 @@ export function createServers(parts: ServerParts) {
     gate,
     certificateExpiry: () => security.credentials.tls?.expiresAt ?? null,
     peerRoutes: addRoutes,
+    peerTimeoutMs: service.node.links.mesh.timeouts.status,
     agent,
     onError,
   });

@@ -1,6 +1,8 @@
 /** The memory that this process may use, and how a node divides it. */
+
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
+import type { Clock } from '../clock.ts';
 import {
   MAX_CLIENTS,
   MAX_GRPC_BUFFERED_BYTES,
@@ -118,10 +120,10 @@ export function anonymousMemory(): number | null {
  * Returns a function that tells how many bytes the node can take before it is near its limit, or 0 if that is unknown. It reuses
  * a recent measurement, so it is cheap enough to call for every command.
  */
-export function freeMemoryGauge(limit = MEMORY.limit): () => number {
+export function freeMemoryGauge(clock: Clock, limit = MEMORY.limit): () => number {
   let [free, measuredAt] = [0, -Infinity];
   return () => {
-    const now = performance.now();
+    const now = clock.monotonic();
     if (now - measuredAt < MEMORY_GUARD.intervalMs) return free;
     measuredAt = now;
     free = Math.max(0, limit - MEMORY_GUARD.headroomBytes - (anonymousMemory() ?? limit));

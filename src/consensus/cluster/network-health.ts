@@ -1,7 +1,9 @@
 import type { NodeId } from '../paxos/ballot.ts';
+import { type PeerTimeouts, peerTimeouts } from './peer-timeouts.ts';
 
 /** What the transport has measured (docs/internals/protocol.md, "Partial failures"). It affects only timing and who leads. */
 export interface NetworkHealth {
+  readonly timeouts: PeerTimeouts;
   /** Whether the peer responds to this node much more slowly than a majority does to the best-connected node. */
   isSlow(node: NodeId): boolean;
   /** Whether the node, which may be this one, lacks fast, direct links to a majority, although another node has them. */
@@ -25,6 +27,7 @@ export interface NetworkHealth {
 }
 
 export const UNMEASURED: NetworkHealth = {
+  timeouts: peerTimeouts(),
   isSlow: () => false,
   isDegraded: () => false,
   distance: () => 0,

@@ -3,12 +3,11 @@
  * which peer can relay around a bad link, and which nodes are slow. Every verdict is relative to the best-connected node, so
  * that nothing changes when all nodes are equally slow. Safety depends on none of it.
  */
+
 import { SLOW_COOLDOWN_MS, SLOW_DELAY_FACTOR, SLOW_DELAY_MS, scaleOf } from '../../base/limits.ts';
 import { majority } from '../paxos/environment.ts';
 import type { Address } from './configuration.ts';
-
-/** How long a node must be slow before that counts. */
-export const SLOW_AFTER_MS = 750;
+import type { PeerTimeouts } from './peer-timeouts.ts';
 
 /** A node's direct links, and the delay of each: the milliseconds of a round trip that its distance doesn't explain. */
 export type LinkState = ReadonlyMap<Address, number>;
@@ -19,10 +18,12 @@ export class Topology {
   voters: readonly Address[] = [];
   /** Longer delays are slow. Infinity while no node is known to have direct links to a majority. */
   threshold = Infinity;
+  readonly timeouts: PeerTimeouts;
   readonly #degraded = new Map<Address, Suspicion>();
   readonly #isReachable: (node: Address) => boolean;
 
-  constructor(isReachable: (node: Address) => boolean) {
+  constructor(isReachable: (node: Address) => boolean, timeouts: PeerTimeouts) {
+    this.timeouts = timeouts;
     this.#isReachable = isReachable;
   }
 
@@ -98,7 +99,7 @@ export class Suspicion {
   #slowFor = 0;
   #cooldown = 0;
 
-  review(delay: number, { threshold, voters }: Topology, elapsed: number): void {
+  review(delay: number, { threshold, voters, timeouts }: Topology, elapsed: number): void {
     if (threshold === Infinity) return;
     if (delay <= threshold) {
       this.#slowFor = 0;
@@ -106,7 +107,7 @@ export class Suspicion {
       if (this.#cooldown <= 0) this.isConfirmed = false;
       return;
     }
-    if (this.#slowFor >= SLOW_AFTER_MS * scaleOf(voters.length)) this.isConfirmed = true;
+    if (this.#slowFor >= timeouts.slowAfter * scaleOf(voters.length)) this.isConfirmed = true;
     this.#slowFor += elapsed;
     // A narrow link looks fast as soon as it is spared. A missing one can't deceive like that.
     if (this.isConfirmed && delay < Infinity) this.confirm();

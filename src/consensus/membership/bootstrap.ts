@@ -1,5 +1,6 @@
 /** Configures this node, either from an operator's POST /config or from a configured node's invitation. */
 
+import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/observe/log.ts';
 import type { ListenAddress } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
@@ -48,6 +49,7 @@ interface Host {
 }
 
 interface BootstrapOptions {
+  readonly clock: Clock;
   /** `id` names this node's data directory. `advertise` is its address, if the operator has set one. */
   readonly settings: { readonly id: string; readonly advertise?: Address };
   readonly store: NodeStore;
@@ -84,7 +86,7 @@ export class Bootstrap {
     const { rejection } = node.admission;
     // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
     if (rejection !== null && outcome.type === 'conflict' && request.backup === undefined) {
-      outcome = await relay(node.links.requestPeer, rejection.by, sorted, outcome);
+      outcome = await relay(node.links, rejection.by, sorted, outcome);
       // To a node that can't reach this one, the list looks unchanged, with one member down.
       if (outcome.type === 'configured' && !outcome.changed && node.admission.rejection !== null)
         return unavailable(`${rejection.by} could not reach this node to readmit it; nothing was changed`);
@@ -135,7 +137,7 @@ export class Bootstrap {
     const { core, admission } = this.#node;
     const obstacle = this.#obstacle();
     if (reservedBy !== null && obstacle === null) {
-      this.#reserved = { by: reservedBy, until: performance.now() + DECISION_TIMEOUT_MS };
+      this.#reserved = { by: reservedBy, until: this.#options.clock.monotonic() + DECISION_TIMEOUT_MS };
       if (core !== null) await admission.reserve(reservedBy);
     }
     const address = core?.members.membership.address ?? null;
@@ -235,7 +237,7 @@ export class Bootstrap {
     if (twice !== null) return sameNode(twice);
     const obstacle = foreignNode(node, others);
     if (obstacle !== null) return { type: 'conflict', reason: obstacle };
-    if (this.#reserved !== null && performance.now() < this.#reserved.until) {
+    if (this.#reserved !== null && this.#options.clock.monotonic() < this.#reserved.until) {
       const reason = `${this.#reserved.by} is adding this node to its cluster; nothing was changed`;
       return { type: 'conflict', reason, isTransient: true };
     }
@@ -269,6 +271,7 @@ export class Bootstrap {
   #reconfiguration(): Reconfiguration {
     const node = this.#node;
     return new Reconfiguration({
+      clock: this.#options.clock,
       links: node.links,
       greet: async (addresses) => {
         if (node.membership !== null) await node.greet(node.membership, addresses);

@@ -3,8 +3,8 @@
  * accepts a link from a new process of a known node, it asks its other peers whether they are connected to a different
  * process with that ID. Once the link is up, it notifies them, so that they drop the older process.
  */
-import { setTimeout as pause } from 'node:timers/promises';
-import { PEER_REQUEST_TIMEOUT_MS, QUERY_ROUND_TRIPS } from '../../base/limits.ts';
+import type { Clock } from '../../base/clock.ts';
+import { QUERY_ROUND_TRIPS } from '../../base/limits.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../cluster/instance.ts';
 import type { PeerMemory } from '../cluster/membership.ts';
@@ -15,10 +15,9 @@ import { type CloneReport, cloneReportSchema, NONCE_PATH, type PeerQuery } from 
 
 /** Peers that are queried about a new process. With up to 11 nodes, they intersect every quorum of the old process. */
 export const MAX_CLONE_CHECK_PEERS = 5;
-/** A hung peer delays the links of a restarted node by this long twice: over its link, scaled like its timings, and over HTTP. */
-export const CLONE_CHECK_TIMEOUT_MS = 500;
 
 interface CloneDetectorOptions {
+  readonly clock: Clock;
   readonly links: () => Pick<Links, 'alive' | 'query' | 'requestPeer' | 'drop' | 'mesh'>;
   /** The last process of node `id` that was connected to this node. */
   readonly remembered: (id: NodeId) => PeerMemory | null;
@@ -75,7 +74,8 @@ export class CloneDetector {
 
   /** Waits for the check of node `id`, but for much less time than its hello waits for a response. */
   async checked(id: NodeId): Promise<void> {
-    const timeout = pause(PEER_REQUEST_TIMEOUT_MS / 4, undefined, { ref: false });
+    const { clock, links } = this.#options;
+    const timeout = clock.pause(links().mesh.timeouts.request / 4, { ref: false });
     await Promise.race([this.#checks.get(id)?.ended, timeout]);
   }
 
@@ -139,7 +139,8 @@ export class CloneDetector {
 
   /** A query includes the peer's own request to the other process, which gets half of this. */
   get #timeout(): number {
-    return CLONE_CHECK_TIMEOUT_MS + 2 * QUERY_ROUND_TRIPS * this.#options.links().mesh.farthest;
+    const { timeouts, farthest } = this.#options.links().mesh;
+    return timeouts.cloneCheck + 2 * QUERY_ROUND_TRIPS * farthest;
   }
 
   #hasOtherLink(id: NodeId, boot: string): boolean {

@@ -4,25 +4,20 @@
  * the change forwards it to one that can.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import * as z from 'zod';
+import type { Clock } from '../../base/clock.ts';
 import { isErrorCode } from '../../base/error-codes.ts';
 import { tryParseJson } from '../../base/json.ts';
-import {
-  GOSSIP_INTERVAL_MS,
-  LOOKUP_TIMEOUT_MS,
-  PEER_REQUEST_TIMEOUT_MS,
-  QUERY_ROUND_TRIPS,
-} from '../../base/limits.ts';
+import { GOSSIP_INTERVAL_MS, LOOKUP_TIMEOUT_MS, QUERY_ROUND_TRIPS } from '../../base/limits.ts';
 import { type Address, isListedIn, type Member, type NodeChange } from '../cluster/configuration.ts';
 import { type KnownNode, type Membership, membersOf } from '../cluster/membership.ts';
+import type { PeerTimeouts } from '../cluster/peer-timeouts.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import { FORBIDDEN, type HelloResult } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
-import type { RequestPeer } from '../transport/peer-client.ts';
 import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/peer-routes.ts';
-import { CLONE_CHECK_TIMEOUT_MS, MAX_CLONE_CHECK_PEERS } from './clone-detection.ts';
+import { MAX_CLONE_CHECK_PEERS } from './clone-detection.ts';
 import type { LocalNode } from './members.ts';
 import type { ConfigRequest, ConfigResult } from './results.ts';
 import { conflict, SEE_RECOVERY, unavailable } from './results.ts';
@@ -32,15 +27,18 @@ import { sameNode } from './self-discovery.ts';
 export const DECISION_TIMEOUT_MS = 5_000;
 const TRANSFER_TIMEOUT_MS = 10_000;
 /** The timeout of a forwarded membership change: both timeouts above, plus the initial probes of the listed nodes. */
-const FORWARDED_CHANGE_TIMEOUT_MS =
-  DECISION_TIMEOUT_MS + TRANSFER_TIMEOUT_MS + LOOKUP_TIMEOUT_MS + 3 * PEER_REQUEST_TIMEOUT_MS;
+const forwardedChangeTimeout = ({ request }: PeerTimeouts): number =>
+  DECISION_TIMEOUT_MS + TRANSFER_TIMEOUT_MS + LOOKUP_TIMEOUT_MS + 3 * request;
 /** How often the progress of a membership change is checked. */
 const RECONFIGURATION_POLL_INTERVAL_MS = 20;
 
+interface ChangeLinks extends Pick<Links, 'identify' | 'helloResults' | 'requestPeer'> {
+  readonly mesh: Pick<Links['mesh'], 'nearestFirst' | 'isSlow' | 'farthest' | 'timeouts'>;
+}
+
 interface ReconfigurationOptions {
-  readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'> & {
-    readonly mesh: Pick<Links['mesh'], 'nearestFirst' | 'isSlow' | 'farthest'>;
-  };
+  readonly clock: Clock;
+  readonly links: ChangeLinks;
   /** Sends a handshake to each address. The results appear in `links.helloResults`. */
   readonly greet: (addresses: readonly Address[]) => Promise<unknown>;
   /** Returns null if this node has left the cluster in the meantime. */
@@ -74,7 +72,7 @@ export class Reconfiguration {
       const { nearestFirst } = this.#options.links.mesh;
       const nearest = (among: typeof voters) => among.toSorted((a, b) => nearestFirst(a.name, b.name))[0];
       const to = nearest(caughtUpVoters(core)) ?? (isVoter ? undefined : nearest(reached));
-      if (to !== undefined) return forward(this.#options.links.requestPeer, to.address, request);
+      if (to !== undefined) return forward(this.#options.links, to.address, request);
       if (!isVoter)
         return unavailable(
           `this node was removed from the cluster; send the request to one of ${listOf(voters)}`,
@@ -124,7 +122,7 @@ export class Reconfiguration {
     const missing = () => awaited.filter((address) => !isAlive(core, address));
     const isDone = () => isTransferred(core, this.#options) && missing().length === 0;
     for (let waited = 0; waited < TRANSFER_TIMEOUT_MS; waited += GOSSIP_INTERVAL_MS) {
-      if (await until(isDone, GOSSIP_INTERVAL_MS)) return true;
+      if (await until(this.#options.clock, isDone, GOSSIP_INTERVAL_MS)) return true;
       // A node that has moved may not have known its new address at the first handshake, and no other node dials it
       // there.
       void this.#options.greet(missing());
@@ -151,7 +149,7 @@ export class Reconfiguration {
       if (rejection !== null && !isDecided()) return rejection;
     }
     if (!isDecided()) core.propose(change);
-    if (!(await until(isDecided, DECISION_TIMEOUT_MS))) {
+    if (!(await until(this.#options.clock, isDecided, DECISION_TIMEOUT_MS))) {
       core.members.stopProposing();
       const reason = 'timed out waiting for the current nodes to commit the change';
       return { type: 'undecided', reason: `${reason}; outcome unknown, check GET /config` };
@@ -278,11 +276,11 @@ function idsOf(members: readonly Member[]): string[] {
   return members.map(({ address, id }) => id ?? address);
 }
 
-async function until(isTrue: () => boolean, timeoutMs: number): Promise<boolean> {
-  const end = performance.now() + timeoutMs;
+async function until(clock: Clock, isTrue: () => boolean, timeoutMs: number): Promise<boolean> {
+  const end = clock.monotonic() + timeoutMs;
   while (!isTrue()) {
-    if (performance.now() > end) return false;
-    await pause(RECONFIGURATION_POLL_INTERVAL_MS);
+    if (clock.monotonic() > end) return false;
+    await clock.pause(RECONFIGURATION_POLL_INTERVAL_MS);
   }
   return true;
 }
@@ -376,7 +374,7 @@ async function latestEpoch(
     0,
     MAX_CLONE_CHECK_PEERS,
   );
-  const timeout = CLONE_CHECK_TIMEOUT_MS + QUERY_ROUND_TRIPS * links.mesh.farthest;
+  const timeout = links.mesh.timeouts.cloneCheck + QUERY_ROUND_TRIPS * links.mesh.farthest;
   const statuses = await Promise.all(queried.map((address) => joinStatusOf(links, address, null, timeout)));
   return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
 }
@@ -468,7 +466,7 @@ const result = z
  * list may come from an outdated startup script and must not undo a change, so it gets `rejection`.
  */
 export async function relay(
-  requestPeer: RequestPeer,
+  links: ChangeLinks,
   to: Address,
   request: ConfigRequest,
   rejection: ConfigResult,
@@ -476,24 +474,24 @@ export async function relay(
   const { addresses, authorization } = request;
   // Send the operator's token only to a node that the operator has listed.
   if (!addresses.includes(to)) return rejection;
-  const current = tryParseJson(report, (await requestPeer(to, '/config', { authorization }))?.body);
+  const current = tryParseJson(report, (await links.requestPeer(to, '/config', { authorization }))?.body);
   if (current === null || !isSame(current.actors, addresses)) return rejection;
-  return forward(requestPeer, to, { ...request, epoch: request.epoch ?? current.epoch });
+  return forward(links, to, { ...request, epoch: request.epoch ?? current.epoch });
 }
 
 /** Posts the request to `to`, and converts its response back into an outcome. */
 export async function forward(
-  requestPeer: RequestPeer,
+  links: Pick<Links, 'requestPeer'> & { readonly mesh: Pick<Links['mesh'], 'timeouts'> },
   to: Address,
   request: ConfigRequest,
 ): Promise<ConfigResult> {
   const { addresses: actors, forget, epoch, authorization } = request;
   const json = { actors, forget, epoch };
-  const response = await requestPeer(to, '/config', {
+  const response = await links.requestPeer(to, '/config', {
     json,
     authorization,
     accept: 'application/json',
-    timeoutMs: FORWARDED_CHANGE_TIMEOUT_MS,
+    timeoutMs: forwardedChangeTimeout(links.mesh.timeouts),
   });
   if (response === null)
     return { type: 'undecided', reason: `${to} did not respond; outcome unknown, check GET /config` };

@@ -3,7 +3,6 @@ import {
   COUNTERS_PER_PAGE,
   FLAPPING_LINK_MS,
   HEARTBEAT_INTERVAL_MS,
-  HEARTBEAT_TIMEOUT_MS,
   MIN_ADAPTIVE_TIMEOUT_TICKS,
   scaleOf,
   ticks,
@@ -177,7 +176,7 @@ export class Election {
   isLapsed(from: NodeId, message: PeerMessage): boolean {
     if (message.type !== 'heartbeat' || message.nominee === undefined) return false;
     const { network } = this.#engine.environment;
-    return network.lag(from) >= ticks(HEARTBEAT_TIMEOUT_MS + network.distance(from));
+    return network.lag(from) >= ticks(network.timeouts.heartbeat + network.distance(from));
   }
 
   /** A heartbeat that names another leader is out of date. */

@@ -2,7 +2,7 @@
 
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { SYSTEM_CLOCK } from '../../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../../base/error-codes.ts';
 import { endWith } from '../../base/net/sockets.ts';
 import type { Security } from '../../base/security/security.ts';
@@ -52,9 +52,11 @@ export class LinkAcceptor {
   readonly #host: () => LinkHost | null;
   readonly #registry: PeerRegistry;
   readonly #security: Security;
+  readonly #clock: Clock;
 
   /** `host` returns null while this node has no configuration. */
-  constructor(host: () => LinkHost | null, registry: PeerRegistry, security: Security) {
+  constructor(host: () => LinkHost | null, registry: PeerRegistry, security: Security, clock: Clock) {
+    this.#clock = clock;
     this.#host = host;
     this.#registry = registry;
     this.#security = security;
@@ -85,20 +87,20 @@ export class LinkAcceptor {
     socket.on('error', () => {});
     const authFailure = this.#security.rejectionReason(request.socket);
     if (authFailure !== null) {
-      reject(socket, { status: FORBIDDEN, reason: authFailure }, {});
+      reject(socket, { status: FORBIDDEN, reason: authFailure }, {}, this.#clock);
       return;
     }
     const verdict = this.check(request);
     const headers = verdict.ours === null ? {} : { [HELLO_HEADER]: verdict.ours };
     if (verdict.rejection !== null) {
-      reject(socket, verdict.rejection, headers);
+      reject(socket, verdict.rejection, headers, this.#clock);
       return;
     }
     const { host, hello: theirs } = verdict;
     const { self } = host.settings;
     if (!dials(theirs.from, self)) {
       const reason = `${self} dials ${theirs.from}, not the other way around`;
-      reject(socket, { status: 409, reason }, headers);
+      reject(socket, { status: 409, reason }, headers, this.#clock);
       return;
     }
     socket.write(
@@ -156,7 +158,12 @@ function responseHead(status: number, fields: HelloHeaders): string {
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`;
 }
 
-function reject(socket: Duplex, { status, reason }: LinkRejection, headers: HelloHeaders): void {
+function reject(
+  socket: Duplex,
+  { status, reason }: LinkRejection,
+  headers: HelloHeaders,
+  clock: Clock,
+): void {
   const text = `${reason}\n`;
   const fields = {
     Connection: 'close',
@@ -165,6 +172,6 @@ function reject(socket: Duplex, { status, reason }: LinkRejection, headers: Hell
     'Content-Length': `${Buffer.byteLength(text)}`,
     ...headers,
   };
-  endWith(socket, responseHead(status, fields) + text, SYSTEM_CLOCK);
+  endWith(socket, responseHead(status, fields) + text, clock);
   socket.on('finish', () => socket.destroy());
 }

@@ -1,3 +1,4 @@
+import type { Clock, Timer } from '../../base/clock.ts';
 import { TICK_MS } from '../../base/limits.ts';
 
 /** A longer gap between two turns of the event loop counts as only this long. */
@@ -8,12 +9,14 @@ const MAX_STEP_MS = 10 * TICK_MS;
  * pause, `setTimeout` would blame a peer for a request that was never sent, or for a response that is waiting to be read.
  */
 export class AwakeTimer {
-  readonly #interval: NodeJS.Timeout;
+  readonly #clock: Clock;
+  readonly #interval: Timer;
   #steps = 0;
 
-  constructor(milliseconds: number, expired: () => void) {
+  constructor(clock: Clock, milliseconds: number, expired: () => void) {
+    this.#clock = clock;
     const steps = Math.ceil(milliseconds / MAX_STEP_MS);
-    this.#interval = setInterval(() => {
+    this.#interval = clock.setInterval(() => {
       this.#steps += 1;
       if (this.#steps < steps) return;
       this.cancel();
@@ -27,6 +30,6 @@ export class AwakeTimer {
   }
 
   cancel(): void {
-    clearInterval(this.#interval);
+    this.#clock.clear(this.#interval);
   }
 }

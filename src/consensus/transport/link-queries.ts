@@ -1,15 +1,18 @@
 /** Queries over the links, which save the connection that each HTTP request to a peer opens. */
+import type { Clock } from '../../base/clock.ts';
 import type { LinkQuery } from '../cluster/messages.ts';
 import { AwakeTimer } from './awake-timer.ts';
 import type { Link } from './link.ts';
 
 export class LinkQueries {
+  readonly #clock: Clock;
   readonly #respond: (query: string) => Promise<string>;
   readonly #pending = new Map<number, { readonly link: Link; settle(reply: string | null): void }>();
   #lastNumber = 0;
 
   /** `respond` must not reject. */
-  constructor(respond: (query: string) => Promise<string>) {
+  constructor(clock: Clock, respond: (query: string) => Promise<string>) {
+    this.#clock = clock;
     this.#respond = respond;
   }
 
@@ -23,7 +26,7 @@ export class LinkQueries {
         this.#pending.delete(number);
         resolve(reply);
       };
-      const timer = new AwakeTimer(timeoutMs, () => settle(null));
+      const timer = new AwakeTimer(this.#clock, timeoutMs, () => settle(null));
       this.#pending.set(number, { link, settle });
       link.sendMesh({ type: 'query', isReply: false, number, payload: Buffer.from(query) });
     });

@@ -49,7 +49,7 @@ export interface LinkOptions {
   /** A function, because the timings change with the size of the cluster. */
   readonly timings: () => LinkTimings;
   readonly log: Log;
-  readonly clock?: LamportClock | undefined;
+  readonly lamport?: LamportClock | undefined;
   readonly receiveClock: (message: ClockMessage) => void;
   readonly receiveApplicationMessage?: (message: ApplicationMessage) => void;
   readonly receiveOverload?: () => void;
@@ -76,7 +76,7 @@ export class Link {
     this.#nodeTable = new NodeTable(options.machine);
     this.#channel = options.channel;
     this.#listener = {
-      clock: (clock) => options.clock?.observe(clock),
+      clock: (clock) => options.lamport?.observe(clock),
       acks: (acks) => {
         this.#receivedAcks = mergeAcks(this.#receivedAcks, acks);
       },
@@ -162,7 +162,7 @@ export class Link {
   }
 
   #preamble(): Preamble {
-    return { clock: this.#options.clock?.now, acks: changedAcks(this.#sentAcks, this.#acks) };
+    return { clock: this.#options.lamport?.now, acks: changedAcks(this.#sentAcks, this.#acks) };
   }
 
   /** Sends a frame that starts with the current preamble. */

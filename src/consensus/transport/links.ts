@@ -2,10 +2,12 @@
  * The transport: one persistent connection (a link) to every other node, plus short HTTP requests for everything that
  * has to work before a link exists.
  */
+
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type Router from '@koa/router';
 import type * as z from 'zod';
+import type { Clock } from '../../base/clock.ts';
 import { tryParseJson } from '../../base/json.ts';
 import { scaleOf } from '../../base/limits.ts';
 import { OPEN, type Security } from '../../base/security/security.ts';
@@ -48,7 +50,7 @@ import {
   queryPeer,
   querySchema,
 } from './peer-routes.ts';
-import { linkTimings } from './timings.ts';
+import { type LinkTimings, linkTimings } from './timings.ts';
 
 export interface LinksListener extends MeshListener, PeerHandlers {
   /** What to send to a peer that lacks the configuration. Called only while this node has one. */
@@ -56,6 +58,7 @@ export interface LinksListener extends MeshListener, PeerHandlers {
 }
 
 export interface LinksOptions extends Omit<MeshOptions, 'timings' | 'queries'> {
+  readonly clock: Clock;
   /** A random ID of this process, the same as `boot` in its hello. */
   readonly nonce: string;
   /** This node's ID, which peers can request before it has a configuration. */
@@ -73,21 +76,24 @@ export class Links implements Transport {
   readonly #security: Security;
   readonly #client: PeerClient;
   readonly #acceptor: LinkAcceptor;
-  readonly #queries = new LinkQueries((query) => this.#respond(query));
+  readonly #queries: LinkQueries;
   readonly #peers = new Map<Address, Peer>();
   readonly #helloResults = new Map<Address, HelloResult>();
   /** Null while this node has no configuration. */
   #settings: LinkSettings | null = null;
-  #timings = linkTimings(1);
+  #timings: LinkTimings;
   #isClosed = false;
 
   constructor(options: LinksOptions) {
+    const { clock, timeouts } = options;
     this.#options = options;
+    this.#timings = linkTimings(1, timeouts);
+    this.#queries = new LinkQueries(clock, (query) => this.#respond(query));
     this.#security = options.security ?? OPEN;
-    this.#client = createPeerClient(this.#security);
+    this.#client = createPeerClient(clock, this.#security, timeouts);
     this.requestPeer = this.#client.requestPeer;
     this.mesh = new Mesh({ ...options, timings: () => this.#timings, queries: this.#queries });
-    this.#acceptor = new LinkAcceptor(() => this.#host(), options.listener, this.#security);
+    this.#acceptor = new LinkAcceptor(() => this.#host(), options.listener, this.#security, clock);
   }
 
   /** Each peer's latest response to a hello. */
@@ -111,8 +117,8 @@ export class Links implements Transport {
 
   /** Adds the routes under /peer/. */
   readonly addRoutes = (router: Router): void => {
-    const { nonce, id, listener: handlers } = this.#options;
-    addPeerRoutes(router, { nonce, id, acceptor: this.#acceptor, security: this.#security, handlers });
+    const handlers = this.#options.listener;
+    addPeerRoutes(router, { ...this.#options, acceptor: this.#acceptor, security: this.#security, handlers });
   };
 
   /** Whether the request asks to upgrade its connection to a link (RFC 9110, section 7.8). */
@@ -135,7 +141,7 @@ export class Links implements Transport {
       this.leave('this node was reconfigured');
     const others = new Set(settings.nodes.filter((node) => node !== settings.self));
     this.#settings = settings;
-    this.#timings = linkTimings(others.size + 1);
+    this.#timings = linkTimings(others.size + 1, this.#options.timeouts);
     const removed = [...this.#peers.values()].filter(({ address }) => !others.has(address));
     for (const address of others) if (!this.#peers.has(address)) this.#addPeer(settings, address);
     for (const { address } of removed) this.#helloResults.delete(address);
@@ -242,10 +248,11 @@ export class Links implements Transport {
   }
 
   #addPeer(settings: LinkSettings, address: Address): void {
-    const { log, random, listener } = this.#options;
+    const { clock, log, random, listener } = this.#options;
     const peer: Peer = new Peer({
       peer: address,
       settings,
+      clock,
       log,
       random,
       registry: listener,

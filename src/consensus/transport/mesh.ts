@@ -12,6 +12,7 @@ import type { ClockMessage } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { ApplicationMessage, PeerMessage, Probe } from '../cluster/messages.ts';
 import type { NetworkHealth } from '../cluster/network-health.ts';
+import type { PeerTimeouts } from '../cluster/peer-timeouts.ts';
 import { Suspicion, Topology } from '../cluster/topology.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Random } from '../paxos/environment.ts';
@@ -56,9 +57,10 @@ export interface MeshOptions {
   readonly log: Log;
   /** For events that can occur on every message. */
   readonly throttledLog?: Log;
-  readonly clock?: LamportClock | undefined;
+  readonly lamport?: LamportClock | undefined;
   readonly random: Random;
   readonly gauges: Gauges;
+  readonly timeouts: PeerTimeouts;
   /** A function, because the timings change with the size of the cluster. */
   readonly timings: () => LinkTimings;
   readonly listener: MeshListener;
@@ -82,8 +84,9 @@ export class Mesh implements NetworkHealth {
   majorityQueuing = 0;
   farthest = 0;
   remoteness = { lowest: 0, highest: 0 };
+  readonly timeouts: PeerTimeouts;
   readonly #options: MeshOptions;
-  readonly #topology = new Topology((node) => this.#routes.get(node)?.active !== null);
+  readonly #topology: Topology;
   readonly #routes = new Map<Address, PeerPaths>();
   readonly #clock: MeshClock;
   readonly #view: MeshView;
@@ -99,6 +102,8 @@ export class Mesh implements NetworkHealth {
 
   constructor(options: MeshOptions) {
     this.#options = options;
+    this.timeouts = options.timeouts;
+    this.#topology = new Topology((node) => this.#routes.get(node)?.active !== null, options.timeouts);
     this.#clock = new MeshClock(options.gauges.monotonic);
     this.#view = { clock: this.#clock, topology: this.#topology, routes: this.#routes };
     this.#meter = new LinkMeter(options.gauges);
@@ -140,7 +145,7 @@ export class Mesh implements NetworkHealth {
       route.direct = null;
       this.#padding.demand(this.#clock.now);
       if (isReopened && this.#clock.read() - path.since < FLAPPING_LINK_MS) {
-        route.history.flapped();
+        route.history.flapped(this.timeouts.heartbeat);
         if (route.relayed === null) route.slowness.confirm();
         // It may be back each time before a tunnel has opened.
         route.avoidsDirectUntil = Math.max(route.avoidsDirectUntil, this.#clock.now + STABLE_LINK_MS);
@@ -347,7 +352,7 @@ export class Mesh implements NetworkHealth {
     theirs: Hello,
     closed: (reason: string) => void,
   ): LinkPath {
-    const { log, throttledLog = log, clock, timings, listener, application, queries } = this.#options;
+    const { log, throttledLog = log, lamport, timings, listener, application, queries } = this.#options;
     const { id } = theirs;
     const since = this.#clock.read();
     const isTunnel = channel instanceof Tunnel;
@@ -358,7 +363,7 @@ export class Mesh implements NetworkHealth {
       channel,
       timings: () => (isTunnel ? atDistance(timings(), this.farthest) : this.timingsOf(route.address)),
       log: throttledLog,
-      clock,
+      lamport,
       receiveOverload: () => {
         this.#overload.heardAt = this.#clock.read();
       },

@@ -1,11 +1,12 @@
 /** Short HTTP requests to peers, for anything that must work without a link. */
 
-import { PEER_REQUEST_TIMEOUT_MS } from '../../base/limits.ts';
+import type { Clock } from '../../base/clock.ts';
 import { httpRequest } from '../../base/net/http-client.ts';
 import { PeerAuthError } from '../../base/net/peer-auth-error.ts';
 import { OPEN, type Security } from '../../base/security/security.ts';
 import { nodeEndpoint, peerUrl } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
+import { peerTimeouts } from '../cluster/peer-timeouts.ts';
 import { AwakeTimer } from './awake-timer.ts';
 import { FORBIDDEN, HELLO_HEADER } from './hello.ts';
 
@@ -29,7 +30,7 @@ export interface PeerRequest {
   readonly maxBytes?: number;
   /**
    * A deadline for the whole request. Without it, the request first waits for a lookup of the node's name, because the
-   * caller may not retry, and then has PEER_REQUEST_TIMEOUT_MS for each round trip.
+   * caller may not retry, and then has `PeerTimeouts.request` for each round trip.
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -50,7 +51,11 @@ export interface PeerClient {
   close(): Promise<void>;
 }
 
-export function createPeerClient(security: Security = OPEN): PeerClient {
+export function createPeerClient(
+  clock: Clock,
+  security: Security = OPEN,
+  timeouts = peerTimeouts(),
+): PeerClient {
   const inFlight = new Map<AbortController, Promise<unknown>>();
   let isClosed = false;
 
@@ -67,7 +72,7 @@ export function createPeerClient(security: Security = OPEN): PeerClient {
     const agent = security.agent({ keepAlive: false, connected: () => hasDeadline || timer?.restart() });
     try {
       if (!hasDeadline) await security.resolver?.refresh(nodeEndpoint(node).host, signal);
-      timer = new AwakeTimer(timeoutMs ?? PEER_REQUEST_TIMEOUT_MS, () => controller.abort());
+      timer = new AwakeTimer(clock, timeoutMs ?? timeouts.request, () => controller.abort());
       const { status, body, headers } = await httpRequest(peerUrl(node, path), {
         agent,
         json,

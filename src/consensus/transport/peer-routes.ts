@@ -1,15 +1,18 @@
 /** The HTTP API between nodes, under /peer/: hellos, identification, invitations and membership queries. */
+
 import type { IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import type Router from '@koa/router';
 import * as z from 'zod';
 import { MalformedError } from '../../base/bytes.ts';
+import type { Clock } from '../../base/clock.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../../base/error-codes.ts';
 import { parseJson, tryParseJson } from '../../base/json.ts';
-import { MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../../base/limits.ts';
+import { MAX_NODES } from '../../base/limits.ts';
 import type { Security } from '../../base/security/security.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { ClusterState } from '../cluster/membership.ts';
+import type { PeerTimeouts } from '../cluster/peer-timeouts.ts';
 import {
   addressSchema,
   backupSchema,
@@ -125,6 +128,8 @@ export interface PeerHandlers {
 }
 
 interface PeerRoutesOptions {
+  readonly clock: Clock;
+  readonly timeouts: PeerTimeouts;
   readonly nonce: string;
   readonly id: NodeId;
   readonly acceptor: LinkAcceptor;
@@ -132,10 +137,8 @@ interface PeerRoutesOptions {
   readonly handlers: PeerHandlers;
 }
 
-export function addPeerRoutes(
-  router: Router,
-  { nonce, id, acceptor, security, handlers }: PeerRoutesOptions,
-): void {
+export function addPeerRoutes(router: Router, options: PeerRoutesOptions): void {
+  const { nonce, id, acceptor, security, handlers } = options;
   const { invited, onQuery } = handlers;
   router.use('/peer', async (ctx, next) => {
     const rejection = security.rejectionReason(ctx.req.socket);
@@ -171,14 +174,14 @@ export function addPeerRoutes(
     ctx.body = `expected the header Upgrade: ${LINK_PROTOCOL}, on a connection with no requests in flight\n`;
   });
   router.post(INVITATION_PATH, async (ctx) => {
-    const invitation = await bodyOf(ctx.req, invitationSchema, 'configuration');
+    const invitation = await bodyOf(ctx.req, invitationSchema, 'configuration', options);
     const { status, reason } = 'status' in invitation ? invitation : await invited(invitation);
     ctx.status = status;
     ctx.body = `${reason}\n`;
   });
   if (onQuery === undefined) return;
   router.post(QUERY_PATH, async (ctx) => {
-    const query = await bodyOf(ctx.req, querySchema, 'question');
+    const query = await bodyOf(ctx.req, querySchema, 'question', options);
     ctx.status = 'status' in query ? query.status : 200;
     ctx.type = 'status' in query ? 'text' : 'json';
     // Koa would compare an object with `Response`, which makes Node.js load all of fetch.
@@ -190,13 +193,14 @@ async function bodyOf<T>(
   request: IncomingMessage,
   schema: z.ZodType<T>,
   what: string,
+  { clock, timeouts }: PeerRoutesOptions,
 ): Promise<T | LinkRejection> {
   // Without a Content-Length, the body could be unbounded.
   const length = Number(request.headers['content-length'] ?? Infinity);
   if (!(length <= MAX_INVITATION_BODY)) {
     return { status: 413, reason: `expected a Content-Length of at most ${MAX_INVITATION_BODY}` };
   }
-  const timer = new AwakeTimer(PEER_REQUEST_TIMEOUT_MS, () => request.destroy());
+  const timer = new AwakeTimer(clock, timeouts.request, () => request.destroy());
   try {
     return parseJson(schema, what, await text(request));
   } catch (error) {

@@ -4,6 +4,7 @@
  * an older one.
  */
 
+import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/observe/log.ts';
 import { throttled } from '../../base/observe/throttle.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
@@ -16,6 +17,7 @@ import type { RequestPeer } from './peer-client.ts';
 import { INVITATION_PATH, type Invitation } from './peer-routes.ts';
 
 export interface PeerOptions extends Omit<DialerOptions, 'failed'> {
+  readonly clock: Clock;
   readonly log: Log;
   readonly clusterState: () => ClusterState;
   /** Resolves with null if no Quorate node responds in time. */
@@ -61,7 +63,7 @@ export class Peer {
     this.address = options.peer;
     this.#options = options;
     this.#host = nodeEndpoint(options.peer).host;
-    this.#throttledLog = failureLog(options.log);
+    this.#throttledLog = failureLog(options);
     const failed = (failure: LinkFailure) => {
       this.#logFailure(failure);
       if (failure.isStalled) this.#hasStalled = true;
@@ -81,7 +83,7 @@ export class Peer {
     this.#stalls = 0;
     this.link = link;
     this.rejection = null;
-    this.#throttledLog = failureLog(this.#options.log);
+    this.#throttledLog = failureLog(this.#options);
   }
 
   linkDown(): void {
@@ -185,6 +187,11 @@ function lastingRejection(result: HelloResult | null): string | null {
   return result.reason.replace(/\p{C}+/gu, ' ').trim();
 }
 
-function failureLog(log: Log): Log {
-  return throttled(log, { intervalMs: Infinity, by: ['status', 'reason'], maxKinds: MAX_LOGGED_FAILURES });
+function failureLog({ log, clock }: PeerOptions): Log {
+  return throttled(log, {
+    intervalMs: Infinity,
+    by: ['status', 'reason'],
+    maxKinds: MAX_LOGGED_FAILURES,
+    clock,
+  });
 }

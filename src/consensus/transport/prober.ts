@@ -1,11 +1,6 @@
 /** Measures the round trip of a link. All times are in milliseconds. */
 
-import {
-  DISTANCE_NOISE_MS,
-  HEARTBEAT_TIMEOUT_MS,
-  MAX_DISTANCE_MS,
-  SLOW_DELAY_FACTOR,
-} from '../../base/limits.ts';
+import { DISTANCE_NOISE_MS, MAX_DISTANCE_MS, SLOW_DELAY_FACTOR } from '../../base/limits.ts';
 import { NO_PAYLOAD, type Probe } from '../cluster/messages.ts';
 import type { LinkState } from '../cluster/topology.ts';
 
@@ -191,8 +186,9 @@ export class DelayHistory {
     this.#current = 0;
   }
 
-  flapped(): void {
-    for (let count = 0; count < DELAY_RANK; count += 1) this.add(HEARTBEAT_TIMEOUT_MS);
+  /** Counts the lost link as a delay of `heartbeatTimeout` milliseconds. */
+  flapped(heartbeatTimeout: number): void {
+    for (let count = 0; count < DELAY_RANK; count += 1) this.add(heartbeatTimeout);
   }
 
   /** Returns the delay, rounded down to two significant bits and to 8 ms, so that it rarely changes. */

@@ -1,12 +1,12 @@
 import {
   GOSSIP_INTERVAL_MS,
   HEARTBEAT_INTERVAL_MS,
-  HEARTBEAT_TIMEOUT_MS,
   MAX_DISTANCE_MS,
   scaleOf,
   TICK_MS,
   ticks,
 } from '../../base/limits.ts';
+import { peerTimeouts } from '../cluster/peer-timeouts.ts';
 
 /** How often each peer's name is looked up, so that a failure is reported before a link depends on it. */
 const LOOKUP_INTERVAL_MS = 5_000;
@@ -29,11 +29,11 @@ const LINK_ROUND_TRIPS = 4;
 export type LinkTimings = Readonly<ReturnType<typeof linkTimings>>;
 
 /** The timeouts and intervals of links in a cluster of this size, in ticks. */
-export function linkTimings(nodes: number) {
+export function linkTimings(nodes: number, timeouts = peerTimeouts()) {
   const factor = scaleOf(nodes);
   return {
     heartbeatInterval: ticks(HEARTBEAT_INTERVAL_MS * factor),
-    heartbeatTimeout: ticks(HEARTBEAT_TIMEOUT_MS * factor),
+    heartbeatTimeout: ticks(timeouts.heartbeat * factor),
     /** Not scaled, because the peer's kernel accepts connections even when its process is busy. */
     connectTimeout: ticks(CONNECT_TIMEOUT_MS),
     handshakeTimeout: ticks(HANDSHAKE_TIMEOUT_MS * factor),

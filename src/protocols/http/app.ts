@@ -6,7 +6,7 @@ import Koa from 'koa';
 import type { Clock } from '../../base/clock.ts';
 import { Gate } from '../../base/overload/gate.ts';
 import { OPEN } from '../../base/security/security.ts';
-import { SnapshotAbortedError } from '../../consensus/index.ts';
+import { peerTimeouts, SnapshotAbortedError } from '../../consensus/index.ts';
 import type { Api } from '../../service/api/service.ts';
 import { NO_TOKENS } from '../../service/auth/access.ts';
 import { Authenticator } from '../../service/auth/authenticator.ts';
@@ -20,7 +20,6 @@ import { parseQuery } from './query.ts';
 import { type Respond, respond } from './response.ts';
 import { type App, type ClientSocket, type FastRoute, isWrite, type RawRequest } from './route.ts';
 import { matchOf, routesAt, unrouted } from './router.ts';
-import { DASHBOARD_PEER_TIMEOUT_MS } from './routes/dashboard.ts';
 import { needsRouting, withRouting } from './routing-headers.ts';
 import { isRead, targetOf } from './target.ts';
 
@@ -69,7 +68,7 @@ export function createHandler(options: AppOptions): Handler {
     log = () => {},
     certificateExpiry = () => null,
     agent = OPEN.agent({ keepAlive: true }),
-    peerTimeoutMs = DASHBOARD_PEER_TIMEOUT_MS,
+    peerTimeoutMs = peerTimeouts().status,
   } = options;
   const app: App = {
     execute,

@@ -82,7 +82,7 @@ function budgetOf(options: RespServerOptions, usedByLua: () => number): MemoryBu
   const {
     memoryLimit = MEMORY.redisBytes,
     luaBytes = MEMORY.luaBytes,
-    freeBytes = freeMemoryGauge(),
+    freeBytes = freeMemoryGauge(options.service.clock),
   } = options;
   return new MemoryBudget(memoryLimit, () => {
     const excess = usedByLua() - luaBytes;

@@ -2,6 +2,7 @@
 
 import { submitRead } from '../../../../src/app/node/reads.ts';
 import { submitWrite } from '../../../../src/app/node/write.ts';
+import { peerTimeouts } from '../../../../src/consensus/cluster/peer-timeouts.ts';
 import { HEADER_BYTES } from '../../../../src/consensus/codec/frame.ts';
 import { readinessOf } from '../../../../src/consensus/membership/report.ts';
 import type { NodeId } from '../../../../src/consensus/paxos/ballot.ts';
@@ -201,6 +202,7 @@ export class Machine {
         flushTime: () => this.core.status.flushTime,
         inboxAge: () => this.core.status.inboxAge,
       },
+      timeouts: peerTimeouts(),
       timings: () => timings,
       listener: {
         up: (peer, theirs) => {

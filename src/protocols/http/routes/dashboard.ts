@@ -24,8 +24,6 @@ import { DASHBOARD_FILES, dashboardFile } from './dashboard-files.ts';
 import { LIST_PARAMETERS, PREFIX, serveList } from './lists.ts';
 import { statusOf } from './status.ts';
 
-/** How long a dashboard query waits for a peer by default. */
-export const DASHBOARD_PEER_TIMEOUT_MS = 250;
 /** Dashboard queries that one node forwards to its peers at once. Each takes a connection to every peer. */
 export const MAX_CONCURRENT_DASHBOARD_QUERIES = 32;
 /** The length of the dashboard's lists of the hottest and the most rejected counters. */
