@@ -13,7 +13,7 @@ export function watchRealTime(): () => void {
   const calls = new Set<string>();
   const note = (name: string) => {
     // The first two frames are in this file. With the system's clock, the code that has used it is more telling.
-    const sites = getCallSites(4).slice(2);
+    const sites = getCallSites(4, { sourceMap: false }).slice(2);
     const site = sites.find(({ scriptName }) => !scriptName.endsWith('/clock.ts'));
     if (!site?.scriptName.startsWith(ROOT) || site.scriptName.includes('/node_modules/')) return;
     if (ONLY.test(site.scriptName))

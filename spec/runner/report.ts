@@ -68,7 +68,7 @@ class Report {
     const lines = this.#kept.flatMap((line) =>
       /\d+ tests? skipped/.test(line) ? [line, ...lacking] : [line],
     );
-    return `${CLEAR_LINE}${lines.join('\n').replaceAll(/\n{3,}/g, '\n\n')}\n  in ${this.#elapsed}`;
+    return `${CLEAR_LINE}${lines.join('\n').replaceAll(/\n{3,}/g, '\n\n')}\n\n  ${this.#passed} passed in ${this.#elapsed}`;
   }
 
   get #elapsed(): string {
