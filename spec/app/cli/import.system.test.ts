@@ -30,7 +30,7 @@ import {
 } from '../../../src/service/backup/records.ts';
 import { LAUNCHER } from '../../../testbed/built.ts';
 import { eventually } from '../../../testbed/cluster/processes.ts';
-import { type Machine, machines } from '../../consensus/membership/machines.ts';
+import { type Machine, machinesInRealTime } from '../../consensus/membership/machines.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 import { responding } from '../node/test-service.ts';
 import { backupOf, fileWith, HOLD, RESPONSE, recordsIn } from './backups.ts';
@@ -57,7 +57,7 @@ async function recordsOf({ address }: Machine) {
 }
 
 test('a restore keeps spent quota and TTLs, and never adds to an existing counter', async (t) => {
-  const [old, other, , fresh] = await machines(t, 3);
+  const [old, other, , fresh] = await machinesInRealTime(t, 3);
   await fresh.configure([fresh]);
   await old.ask('/counter/login?max=3&window=1h', '3');
   await old.ask('/counter/quota?limit=10/1d', '8');
@@ -93,7 +93,7 @@ test('a restore keeps spent quota and TTLs, and never adds to an existing counte
 });
 
 test('an expired counter keeps its closed calendar period through a restore and an export', async (t) => {
-  const [first, , , second] = await machines(t, 3);
+  const [first, , , second] = await machinesInRealTime(t, 3);
   await second.configure([second]);
   const [calendar, ends] = ['month/1/America/Vancouver', Date.now() - HOUR];
   const limits = [{ calendar, used: '9', startedAt: ends - HOUR, resetsAt: ends }];
@@ -142,7 +142,7 @@ function anyRecord(now: number): fc.Arbitrary<CounterRecord> {
 }
 
 test('arbitrary names and states survive import at one node and export at another', async (t) => {
-  const [a, b] = await machines(t, 3);
+  const [a, b] = await machinesInRealTime(t, 3);
   const file = await fileWith(t, '');
   const expected = new Map<string, CounterRecord>([['a', { name: 'a', value: '5' }]]);
   const sorted = (records: Iterable<CounterRecord>) =>
@@ -205,7 +205,7 @@ async function stateOf({ address }: Machine, name: string) {
 
 /** Three nodes, and two that form a new cluster. */
 async function twoClusters(t: ExecutionContext) {
-  const [a, b, c, d, e] = await machines(t, 3);
+  const [a, b, c, d, e] = await machinesInRealTime(t, 3);
   for (const node of [d, e]) await node.configure([d, e]);
   for (const node of [d, e]) await node.says('/readyz', /2 of 2/);
   return { old: [a, b, c] as const, fresh: [d, e] as const };
@@ -313,7 +313,7 @@ test('a restore keeps calendar windows, buckets, rejections, and the keys of del
 });
 
 test('an all-or-nothing request keeps its decision after a restore', async (t) => {
-  const [a, b] = await machines(t, 1);
+  const [a, b] = await machinesInRealTime(t, 1);
   const charge = async ({ address }: Machine, key: string) => {
     const body = JSON.stringify({ counters: ['team', 'user'].map((name) => ({ name, amount: 6, max: 10 })) });
     const headers = { 'Idempotency-Key': key };
@@ -331,7 +331,7 @@ test('an all-or-nothing request keeps its decision after a restore', async (t) =
 });
 
 test('a hold is live after a restore only if its counter includes it', async (t) => {
-  const [a, b] = await machines(t, 1);
+  const [a, b] = await machinesInRealTime(t, 1);
   const hold = (id: string) => send(a, { method: 'PUT', path: `stock/holds/${id}?max=10&ttl=1d`, body: '4' });
   const statusesAt = (node: Machine) =>
     Promise.all(
@@ -498,7 +498,7 @@ test('a hold follows its own counter, even if other counters sort between them',
 });
 
 test('an import warns if it brings back a counter whose holds the cluster still has', async (t) => {
-  const [a, b] = await machines(t, 1);
+  const [a, b] = await machinesInRealTime(t, 1);
   await b.configure([b]);
   for (const node of [a, b]) await send(node, { method: 'PUT', path: 'stock/holds/cart?ttl=1d', body: '4' });
   await a.ask('/counter/stock/holds/cart/commit', '');
@@ -543,7 +543,7 @@ async function balancer(t: ExecutionContext, nodes: readonly string[]): Promise<
 }
 
 test('an import through a load balancer retries a lost response without counting twice', async (t) => {
-  const [a, b] = await machines(t, 3);
+  const [a, b] = await machinesInRealTime(t, 3);
   const file = await fileWith(t, await backupOf([{ name: 'b', value: '100' }]));
   t.deepEqual(await restore(file, await balancer(t, [a.address, b.address])), {
     ...NONE,

@@ -10,7 +10,7 @@ import { openLmdbStore } from '../../../src/consensus/store/lmdb-store.ts';
 import { INITIAL_SHARED_STATE, type StoreWrite } from '../../../src/consensus/store/store.ts';
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { quorate } from '../../../testbed/cluster/quorate.ts';
-import { cut, heal, type Machine, machines } from '../../consensus/membership/machines.ts';
+import { cut, heal, type Machine, machinesInRealTime } from '../../consensus/membership/machines.ts';
 import { chosen, counterWrite, idOf, nothing, persist, writeOf } from '../../consensus/store/samples.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { backupOf, fileWith } from './backups.ts';
@@ -31,7 +31,7 @@ async function restore(files: readonly string[], nodes: readonly Machine[], node
 
 /** Three nodes as the command leaves them if it is interrupted right after it has created their cluster. */
 async function awaiting(t: ExecutionContext) {
-  const [a, b, c, d] = await machines(t, 0);
+  const [a, b, c, d] = await machinesInRealTime(t, 0);
   await a.configure([a, b, c], { backup });
   for (const node of [a, b, c]) for (const path of ['/readyz', '/usage']) await node.says(path, CLOSED);
   return { nodes: [a, b, c] as const, spare: d, file: await fileWith(t, BACKUP) };
@@ -82,7 +82,7 @@ test('a node that was away, and one that joins, open when the others have', asyn
 });
 
 test('a finished restore is not repeated, and no other cluster is restored into', async (t) => {
-  const [live, a, b] = await machines(t, 1);
+  const [live, a, b] = await machinesInRealTime(t, 1);
   const file = await fileWith(t, BACKUP);
   await t.throwsAsync(restore([file], [live]), { message: /already belongs to a cluster/ });
   t.regex(await live.configure([live], { backup }), /^409 .* already belongs to a cluster/);
@@ -99,7 +99,7 @@ test('a finished restore is not repeated, and no other cluster is restored into'
 });
 
 test('a restore starts without a dead member, and names it', async (t) => {
-  const [a, b, c, d] = await machines(t, 0);
+  const [a, b, c, d] = await machinesInRealTime(t, 0);
   const file = await fileWith(t, BACKUP);
   await a.stop();
   t.regex(
@@ -120,7 +120,7 @@ test('a restore cannot be finished with another backup', async (t) => {
 });
 
 test('a node that was bootstrapped without the backup never serves the cluster', async (t) => {
-  const [a, b, c] = await machines(t, 0);
+  const [a, b, c] = await machinesInRealTime(t, 0);
   cut(c, a, b);
   await a.configure([a, b, c], { backup });
   await c.configure([a, b, c]);
@@ -130,7 +130,7 @@ test('a node that was bootstrapped without the backup never serves the cluster',
 });
 
 test('a backup beats a stale survivor that was exported later, in either order', async (t) => {
-  const [a, b, c, d, e] = await machines(t, 3);
+  const [a, b, c, d, e] = await machinesInRealTime(t, 3);
   await c.says('/counter/a/value', /^200 5$/);
   cut(c, a, b);
   await a.says('/readyz', /2 of 3/);
@@ -150,7 +150,7 @@ test('a backup beats a stale survivor that was exported later, in either order',
 });
 
 test('a file from a node that was catching up is restored and imported with a warning', async (t) => {
-  const [node] = await machines(t, 0);
+  const [node] = await machinesInRealTime(t, 0);
   const file = await fileWith(t, BACKUP.replace('"sha256"', '"incomplete":1,"sha256"'));
   const warning = /Warning: .* may lack the keys, holds or old usage periods of 1 counter\./;
   t.regex(await restore([file], [node]), warning);
@@ -178,7 +178,7 @@ async function survivor(t: ExecutionContext, ...writes: readonly Partial<StoreWr
 const at = (slot: number) => ({ shared: { ...INITIAL_SHARED_STATE, commitPoint: idOf(slot) } });
 
 test('a node that was killed during its first copy says that its export is incomplete', async (t) => {
-  const [node] = await machines(t, 0);
+  const [node] = await machinesInRealTime(t, 0);
   const { data, output, code, said } = await survivor(t, writeOf(counterWrite('x', chosen(1))));
   t.is(code, 5);
   t.regex(said, /had not yet copied all counters.*The export is incomplete/s);
@@ -188,7 +188,7 @@ test('a node that was killed during its first copy says that its export is incom
 });
 
 test('a restore takes each counter from the survivor that has it latest', async (t) => {
-  const [node] = await machines(t, 0);
+  const [node] = await machinesInRealTime(t, 0);
   const open = (slot: number) => ({ ...chosen(slot), chosen: null });
   const survivors = [
     await survivor(t, writeOf(counterWrite('x', chosen(3)), counterWrite('y', chosen(2))), at(3)),

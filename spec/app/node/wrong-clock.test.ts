@@ -39,8 +39,12 @@ function monthly(now: number) {
 }
 
 async function ticking<T>(service: TestService, reply: Promise<T>): Promise<T> {
-  const timer = setInterval(() => service.tick());
-  return reply.finally(() => clearInterval(timer));
+  let isSettled = false;
+  const settled = reply.finally(() => {
+    isSettled = true;
+  });
+  for (await setImmediate(); !isSettled; await setImmediate()) service.tick();
+  return settled;
 }
 
 for (const [name, wall] of [

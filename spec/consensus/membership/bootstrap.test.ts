@@ -1,10 +1,8 @@
 /** A 202 on a healthy network could be missing from the next linearizable read at another node. */
 import test, { type ExecutionContext } from 'ava';
 import { ISOLATION_GRACE_TICKS } from '../../../src/app/node/cluster-node.ts';
-import { TICK_MS } from '../../../src/base/limits.ts';
 import type { Membership } from '../../../src/consensus/cluster/membership.ts';
 import { dials } from '../../../src/consensus/transport/hello.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
 import { cut, type Machine, machines } from './machines.ts';
 
 test('the first increments of a new cluster wait for its links', async (t) => {
@@ -48,10 +46,8 @@ test('the node that restarts first waits for its links once a majority has sent 
   });
   // Without ticks, neither node dials.
   await a.says('/readyz', /no majority/);
-  const clock = setInterval(() => {
-    for (const node of [a, b]) node.service?.tick();
-  }, TICK_MS);
-  t.is(await result.finally(() => clearInterval(clock)), 'counted');
+  for (const node of [a, b]) node.thaw();
+  t.is(await result, 'counted');
 });
 
 test('a node that was configured before its peers started contacts the first one at once', async (t) => {
@@ -148,7 +144,7 @@ async function restartBefore(t: ExecutionContext, count: number) {
   const node = peers.pop() as Machine;
   // The node needs the leader to catch up.
   const leader = peers[0]?.address ?? null;
-  await eventually('the leader moves', async () => (await node.service?.moveLeader(leader)) === null || null);
+  await node.until('the leader moves', async () => (await node.service?.moveLeader(leader)) === null);
   const late = peers.slice(-count);
   for (const peer of late) peer.freeze();
   await node.startOn(node.disk);

@@ -1,11 +1,12 @@
 /** Membership changes with operator mistakes, or with a node in an unusual state. */
+
 import test from 'ava';
 import { MAX_POLICIES } from '../../../src/base/limits.ts';
 import { QUERY_PATH } from '../../../src/consensus/transport/peer-routes.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import type { Policies } from '../../../src/counter/policy/policies.ts';
 import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
+import { ask } from '../transport/raw.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 
 const VALUE = '/counter/a/consistent_value';
@@ -51,9 +52,9 @@ test('a removed node delivers its increments even if all the nodes that it knew 
   await c.leaves();
   // Reads don't report drained nodes as unreachable.
   for (const path of [VALUE, '/export']) {
-    const answer = await fetch(`http://${d.address}${path}`);
-    t.regex(await answer.text(), /^12$|"value":"12"/);
-    t.is(answer.headers.get('counter-unreachable'), null);
+    const answer = await ask(d.address, path);
+    t.regex(answer.text, /^12$|"value":"12"/);
+    t.is(answer.headers['counter-unreachable'], undefined);
   }
 });
 
@@ -185,17 +186,12 @@ test('peers check a restarted node over their links, and respond to its hello wi
   const [a, b, c] = await machines(t, 3);
   const queries: unknown[] = [];
   for (const { server } of [a, b]) server.on('request', ({ url }) => url === QUERY_PATH && queries.push(url));
-  // On a slow machine, a check can outlast the hello, or a link can time out.
-  await eventually('a restart needs one hello per peer and no HTTP query', async () => {
-    await c.stop();
-    for (const peer of [a, b]) await peer.says('/readyz', /2 of 3/);
-    queries.length = 0;
-    await c.start();
-    const results = [...(c.service?.node.links.helloResults.values() ?? [])];
-    await c.says('/readyz', /3 of 3/);
-    return (`${results}` === 'admitted,admitted' && queries.length === 0) || null;
-  });
-  t.pass();
+  await c.stop();
+  for (const peer of [a, b]) await peer.says('/readyz', /2 of 3/);
+  await c.start();
+  t.deepEqual([...(c.service?.node.links.helloResults.values() ?? [])], ['admitted', 'admitted']);
+  await c.says('/readyz', /3 of 3/);
+  t.deepEqual(queries, []);
 });
 
 test('a clone is rejected even by a node that is partitioned from the original', async (t) => {
@@ -261,10 +257,7 @@ test('a machine that was removed and reused does not report that its old cluster
   t.regex(await a.configure([a, b]), /^200/);
   await b.says('/config', /"epoch": 2/);
   heal(a, b, c);
-  await eventually(
-    'the old cluster tries to connect',
-    async () => /counters of another cluster/.test(a.log + b.log) || null,
-  );
+  await a.until('the old cluster tries to connect', () => /counters of another cluster/.test(a.log + b.log));
   t.notRegex(await c.ask('/readyz'), /warning/);
 });
 
@@ -273,7 +266,7 @@ test('a removed and emptied node cannot start a cluster with a former peer that 
   t.regex(await a.configure([b], { epoch: 1 }), /^200/);
   await a.leaves();
   await a.startOn();
-  await eventually('its successor rejects it', async () => /"rejected"/.test(a.log) || null);
+  await a.until('its successor rejects it', () => /"rejected"/.test(a.log));
   await b.stop();
   t.regex(await a.configure([a, b]), /^409 .*has lost its store/);
 });

@@ -1,6 +1,6 @@
 /**
  * Complete nodes inside the test process, with real links and routes, in-memory stores, and connections that can be
- * cut.
+ * cut. They share a fake clock, which advances whenever the network is idle.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -9,7 +9,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Socket, TcpNetConnectOpts } from 'node:net';
 import type { ExecutionContext } from 'ava';
 import { createService, type Service } from '../../../src/app/node/service.ts';
-import { SYSTEM_CLOCK } from '../../../src/base/clock.ts';
+import { type Clock, SYSTEM_CLOCK } from '../../../src/base/clock.ts';
 import { DEFAULT_MAX_ENTRIES, MAX_RETENTION_MS, TICK_MS } from '../../../src/base/limits.ts';
 import { NO_CREDENTIALS } from '../../../src/base/security/credentials.ts';
 import { type OpenOptions, Security } from '../../../src/base/security/security.ts';
@@ -22,9 +22,15 @@ import { createHandler } from '../../../src/protocols/http/app.ts';
 import { type Access, NO_TOKENS } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import type { Settings } from '../../../src/service/settings.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { STOPPED_GAUGES } from '../cluster/clock.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
+import { NO_TIMEOUTS } from '../transport/nodes.ts';
+import { ask } from '../transport/raw.ts';
+import { quiet, trackTraffic } from '../transport/traffic.ts';
+
+const PATIENCE_MS = 60_000;
+const POLL_INTERVAL_MS = 5 * TICK_MS;
 
 /** The connections that one machine opens. */
 class Cables extends Security {
@@ -63,14 +69,17 @@ export class Machine {
   log = '';
   hasLeft = false;
   service: Service | null = null;
-  /** Stops the node's ticks, so that nothing times out. */
+  /** Stops the node's ticks, so that none of its links or writes times out. */
   freeze = () => {};
   thaw = () => {};
-  readonly cables = new Cables(NO_CREDENTIALS);
-  readonly server = createServer().listen(0, '127.0.0.1');
+  readonly clock: Clock;
+  readonly cables: Cables;
+  readonly server = createServer(NO_TIMEOUTS).listen(0, '127.0.0.1');
   #stop: (() => Promise<void>) | null = null;
 
-  constructor() {
+  constructor(clock: Clock) {
+    this.clock = clock;
+    this.cables = new Cables(NO_CREDENTIALS, { clock });
     this.server.on('connection', (socket) => {
       if (this.#stop === null) socket.destroy();
     });
@@ -85,7 +94,7 @@ export class Machine {
   }
 
   async start(): Promise<void> {
-    const { server, port, cables: security } = this;
+    const { clock, server, port, cables: security } = this;
     const store = Object.assign(new MemoryStore(this.disk), {
       predecessor: this.predecessor,
       rejection: null,
@@ -96,7 +105,7 @@ export class Machine {
       this.log += `${JSON.stringify(line)}\n`;
     };
     const service = createService({
-      clock: SYSTEM_CLOCK,
+      clock,
       settings: {
         durability: 'disk',
         minority: 'accept',
@@ -116,7 +125,7 @@ export class Machine {
       listening: () => ({ host: '127.0.0.1', port }),
       createLinks: (listener) =>
         new Links({
-          clock: SYSTEM_CLOCK,
+          clock,
           timeouts: peerTimeouts(),
           machine: COUNTER_MACHINE,
           gauges: STOPPED_GAUGES,
@@ -139,10 +148,9 @@ export class Machine {
     });
     await service.node.resume();
     server.on('request', serve).on('upgrade', accept);
-    // Tick faster than real time, because some tests wait for handshakes that are five seconds apart.
     this.thaw = () => {
-      const clock = setInterval(() => service.tick(), TICK_MS / 3);
-      this.freeze = () => clearInterval(clock);
+      const ticker = clock.setInterval(() => service.tick(), TICK_MS);
+      this.freeze = () => clock.clear(ticker);
     };
     this.thaw();
     this.#stop = async () => {
@@ -181,10 +189,8 @@ export class Machine {
 
   /** Returns the status and the body as one string. */
   async ask(path: string, body?: string): Promise<string> {
-    const headers = { ...this.headers, connection: 'close' };
-    const request = body === undefined ? { headers } : { headers, method: 'POST', body };
-    const response = await fetch(`http://${this.address}${path}`, request);
-    return `${response.status} ${await response.text()}`;
+    const { status, text } = await ask(this.address, path, body, this.headers);
+    return `${status} ${text}`;
   }
 
   configure(nodes: readonly (Machine | string)[], more: object = {}): Promise<string> {
@@ -192,12 +198,22 @@ export class Machine {
     return this.ask('/config', JSON.stringify({ actors, ...more }));
   }
 
+  /** Lets time pass until `attempt` returns a truthy value, and resolves with that. */
+  async until<T>(what: string, attempt: () => T | Promise<T>): Promise<Exclude<NonNullable<T>, false>> {
+    for (const deadline = this.clock.monotonic() + PATIENCE_MS; this.clock.monotonic() < deadline;) {
+      const result = await attempt();
+      if (result) return result as Exclude<NonNullable<T>, false>;
+      await this.clock.pause(POLL_INTERVAL_MS);
+    }
+    throw new Error(`timed out waiting until ${what}`);
+  }
+
   async says(path: string, wanted: RegExp): Promise<void> {
-    await eventually(`${path} matches ${wanted}`, async () => wanted.test(await this.ask(path)) || null);
+    await this.until(`${path} matches ${wanted}`, async () => wanted.test(await this.ask(path)));
   }
 
   async leaves(): Promise<void> {
-    await eventually('the node leaves', async () => this.hasLeft || null);
+    await this.until('the node leaves', () => this.hasLeft);
     await this.stop();
   }
 }
@@ -205,16 +221,31 @@ export class Machine {
 type Five = [Machine, Machine, Machine, Machine, Machine];
 
 /** Starts five nodes. The first `size` of them form a cluster in which the counter `a` is 5. */
-export async function machines(
-  t: ExecutionContext,
-  size: number,
-  more: Partial<Machine> = {},
-): Promise<Five> {
-  const all = Array.from({ length: 5 }, () => Object.assign(new Machine(), more)) as Five;
+export function machines(t: ExecutionContext, size: number, more: Partial<Machine> = {}): Promise<Five> {
+  const clock = new FakeClock();
+  const all = Array.from({ length: 5 }, () => Object.assign(new Machine(clock), more)) as Five;
+  for (const { server } of all) trackTraffic(server);
+  let isRunning = true;
+  const running = (async () => {
+    for (await quiet(); isRunning; await quiet()) clock.advance(TICK_MS);
+  })();
+  t.teardown(() => {
+    isRunning = false;
+    return running;
+  });
+  return startAll(t, all, size);
+}
+
+/** Like `machines`, for a test that also waits for processes or files, which a fake clock would outrun. */
+export function machinesInRealTime(t: ExecutionContext, size: number): Promise<Five> {
+  return startAll(t, Array.from({ length: 5 }, () => new Machine(SYSTEM_CLOCK)) as Five, size);
+}
+
+async function startAll(t: ExecutionContext, all: Five, size: number): Promise<Five> {
   t.teardown(async () => {
     if (!t.passed) for (const { address, log } of all) t.log(`${address}\n${log}`);
     for (const machine of all) await machine.stop();
-    for (const { server } of all) server.close();
+    for (const { server } of all) server.close().closeAllConnections();
   });
   await Promise.all(all.map(({ server }) => once(server, 'listening')));
   for (const machine of all) await machine.start();

@@ -2,14 +2,13 @@
 import { once } from 'node:events';
 import test from 'ava';
 import { NEW_VOTERS_TICKS } from '../../../src/consensus/cluster/environment.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 
 /** Returns once `node` has entered the next epoch. It is frozen, so it has not invited the new members. */
 async function begin(node: Machine, members: readonly Machine[]): Promise<void> {
   node.freeze();
   node.configure(members, { epoch: 1 }).catch(() => {});
-  await eventually('epoch 2', async () => node.service?.node.membership?.configuration.epoch === 2 || null);
+  await node.until('epoch 2', () => node.service?.node.membership?.configuration.epoch === 2);
 }
 
 const add = (node: Machine) => node.ask('/counter/a', '1');
@@ -40,7 +39,7 @@ for (const [title, size, listed] of [
     let ended = 0;
     const responses = WRITES.map((write) => write(a).finally(() => ended++));
     const waiting = () => a.service?.node.core?.local.counters.inFlight.length ?? 0;
-    await eventually('the writes have arrived', async () => ended + waiting() >= WRITES.length || null);
+    await a.until('the writes have arrived', () => ended + waiting() >= WRITES.length);
     heal(...all);
     a.thaw();
     t.deepEqual(
@@ -56,10 +55,7 @@ test('if the new nodes never connect, the wait ends, also for writes with a long
   await begin(a, [a, b, c]);
   cut(a, b, c);
   const [plain, bounded] = [add(a), addWithin(a)];
-  await eventually(
-    'both wait',
-    async () => a.service?.node.core?.local.counters.inFlight.length === 2 || null,
-  );
+  await a.until('both wait', () => a.service?.node.core?.local.counters.inFlight.length === 2);
   for (let tick = 0; tick < NEW_VOTERS_TICKS; tick += 1) a.service?.tick();
   t.is(await plain, '202 recorded');
   t.regex(await bounded, /^503 cannot reach a majority/);
@@ -69,9 +65,9 @@ test('if the new nodes never connect, the wait ends, also for writes with a long
 test('a node that loses the new majority again does not wait for it', async (t) => {
   const [a, b] = await machines(t, 1);
   await begin(a, [a, b]);
-  await eventually('the link is up', async () => {
+  await a.until('the link is up', () => {
     a.service?.node.links.tick();
-    return a.service?.node.core?.status.hasMajority || null;
+    return a.service?.node.core?.status.hasMajority;
   });
   cut(a, b);
   await a.says('/readyz', /^503 no majority/);

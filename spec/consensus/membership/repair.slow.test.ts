@@ -6,7 +6,7 @@ import { diagnose } from '../../../dashboard/health.ts';
 import { Model } from '../../../dashboard/model.ts';
 import { firstMembership } from '../../../src/consensus/cluster/membership.ts';
 import { INVITATION_PATH, QUERY_PATH } from '../../../src/consensus/transport/peer-routes.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
+import { until } from '../../until.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 
 const membershipOf = ({ service }: Machine) => service?.node.membership;
@@ -19,7 +19,7 @@ async function repaired(machine: Machine): Promise<void> {
 
 /** Asks `peer` to replace the store `id`, once that store's link is down. */
 async function askToRepair(peer: Machine, id: string): Promise<string> {
-  await eventually('the link is down', async () => !peer.service?.node.core?.status.alive.has(id) || null);
+  await peer.until('the link is down', () => !peer.service?.node.core?.status.alive.has(id));
   return peer.ask(QUERY_PATH, JSON.stringify({ type: 'repair', id }));
 }
 
@@ -49,9 +49,7 @@ test('a damaged founder that no peer has met says how to join', async (t) => {
   await c.damage();
   heal(a, b, c);
   await c.start();
-  await eventually('it gives advice', async () =>
-    /never met .* move both of its data directories/.exec(c.log),
-  );
+  await a.until('it gives advice', () => /never met .* move both of its data directories/.exec(c.log));
   c.predecessor = undefined;
   await c.startOn();
   await t.notThrowsAsync(repaired(c));
@@ -73,10 +71,7 @@ test('a store that is behind what its peers have seen stays a departing node', a
   const [a, b, c] = await machines(t, 3);
   const { identity } = c.disk;
   for (const { service } of [a, b])
-    await eventually(
-      'it has reported',
-      async () => service?.node.core?.status.instanceOf(identity)?.position || null,
-    );
+    await a.until('it has reported', () => service?.node.core?.status.instanceOf(identity)?.position);
   await c.damage();
   c.predecessor = { id: identity, directory: 'n.damaged', drainedAt: 0 };
   await c.start();
@@ -106,7 +101,7 @@ test('two damaged nodes reject a posted list, and the survivor names the command
   t.regex(await b.ask('/counter/a/consistent_value'), /^503/);
   t.regex(await headlineAt(b), /^This node found damage/);
   await a.start();
-  const headline = await eventually('the survivor knows', async () => {
+  const headline = await a.until('the survivor knows', async () => {
     const found = await headlineAt(a);
     return found.includes('damaged') ? found : null;
   });
@@ -186,10 +181,7 @@ test("an operator's change at the same time replaces the node once", async (t) =
   const [a, b, c, d] = await machines(t, 3);
   await c.damage();
   await c.start();
-  await eventually(
-    'the change succeeds',
-    async () => (await b.configure([a, b, c, d])).startsWith('200') || null,
-  );
+  await a.until('the change succeeds', async () => (await b.configure([a, b, c, d])).startsWith('200'));
   await repaired(c);
   t.deepEqual(votersOf(b)?.toSorted(), [a, b, c, d].map(({ disk }) => disk.identity).sort());
   t.is(await c.ask('/counter/a/consistent_value'), '200 5');
@@ -214,10 +206,7 @@ for (const [step, isReached] of Object.entries(STEPS))
       const [a, b, c] = await machines(t, 3);
       await c.damage();
       await c.start();
-      await new Promise<void>(function poll(resolve) {
-        if (isReached(c, [a, b])) resolve();
-        else setImmediate(poll, resolve);
-      });
+      await until(() => Boolean(isReached(c, [a, b])));
       const restarted = who === 'every node' ? [a, b, c] : [c];
       await Promise.all(restarted.map((machine) => machine.stop()));
       for (const machine of restarted) await machine.start();

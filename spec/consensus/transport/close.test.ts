@@ -5,16 +5,24 @@ import { ticks } from '../../../src/base/limits.ts';
 import { normalizeNode } from '../../../src/consensus/cluster/addresses.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
 import { GOSSIP_DELAY_MS } from '../../../src/consensus/transport/timings.ts';
-import { downs, link, numbered, portOf, startNode, tick, turn, until } from './nodes.ts';
+import { until } from '../../until.ts';
+import { downs, link, numbered, portOf, startNode, tick, tickSlowly, turn } from './nodes.ts';
 import { call, helloOf } from './raw.ts';
+import { quiet } from './traffic.ts';
 
 /** What keeps this process alive: sockets, servers, timers. */
 function handles(): string[] {
   return process.getActiveResourcesInfo().filter((kind) => /TCP|Timeout|DNS|GetAddr/.test(kind));
 }
 
-async function gone(before: readonly string[]): Promise<void> {
-  for (let turns = 0; turns < 1_000 && handles().length > before.length; turns += 1) await turn();
+/** The handles that are still open beyond `before`. Those of earlier tests may close in the meantime. */
+async function leakedSince(before: readonly string[]): Promise<string[]> {
+  const leaked = () => {
+    const earlier = [...before];
+    return handles().filter((kind) => !earlier.includes(kind) || !earlier.splice(earlier.indexOf(kind), 1));
+  };
+  for (let turns = 0; turns < 1_000 && leaked().length > 0; turns += 1) await turn();
+  return leaked();
 }
 
 test('close() reports open links as down and leaks no handles', async (t) => {
@@ -24,8 +32,7 @@ test('close() reports open links as down and leaks no handles', async (t) => {
   await Promise.all(nodes.map(({ links }) => links.close()));
   for (const each of nodes) t.deepEqual(downs(each).length, 2);
   for (const { server } of nodes) server.close();
-  await gone(before);
-  t.deepEqual(handles(), before);
+  t.deepEqual(await leakedSince(before), []);
 });
 
 test('close() aborts dials and gossip requests in flight, and leaks no handles', async (t) => {
@@ -48,17 +55,18 @@ test('close() aborts dials and gossip requests in flight, and leaks no handles',
   a.configure([a.node, b]);
   tick(1, a);
   await until(() => sockets.length === 1);
+  await quiet();
   // Long enough for one gossip request and the next dial.
   tick(ticks(GOSSIP_DELAY_MS) + 1, a);
   const found = a.links.whoAmI([b]);
   await until(() => sockets.length === 4);
   await a.links.close();
   t.deepEqual(await found, []);
+  t.deepEqual(a.clock.pending, []);
   await until(() => closed === 4);
   a.server.close();
   silent.close();
-  await gone(before);
-  t.deepEqual(handles(), before);
+  t.deepEqual(await leakedSince(before), []);
 });
 
 test('close() leaks no handles if a dial has not connected yet', async (t) => {
@@ -67,8 +75,7 @@ test('close() leaks no handles if a dial has not connected yet', async (t) => {
   a.configure([a.node, '127.0.0.2:9']);
   tick(1, a);
   await a.kill();
-  await gone(before);
-  t.deepEqual(handles(), before);
+  t.deepEqual(await leakedSince(before), []);
 });
 
 test('close() drops peers that have not finished the handshake', async (t) => {
@@ -81,8 +88,7 @@ test('close() drops peers that have not finished the handshake', async (t) => {
   await pending.closed;
   await t.throwsAsync(call(b.node, '127.0.0.1', helloOf(a, b.node, [a, b.node])), { code: 'ECONNRESET' });
   b.server.close();
-  await gone(before);
-  t.deepEqual(handles(), before);
+  t.deepEqual(await leakedSince(before), []);
 });
 
 test('after close(), no link opens and no event is reported', async (t) => {
@@ -94,10 +100,7 @@ test('after close(), no link opens and no event is reported', async (t) => {
   const { length } = a.events;
   a.configure([a.node, b.node]);
   a.links.send(b.node, [numbered(1)], NO_ACKS);
-  for (let turns = 0; turns < 500; turns += 1) {
-    if (turns % 10 === 0) tick(1, a);
-    await turn();
-  }
+  await tickSlowly(50, a);
   t.is(a.events.length, length);
   t.is(b.links.alive().size, 0);
   t.deepEqual(await a.links.whoAmI([a.node]), []);

@@ -4,8 +4,9 @@ import { HEARTBEAT } from '../../../src/consensus/codec/frame.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
 import { CONGESTED_BYTES } from '../../../src/consensus/transport/link.ts';
 import { MAX_OUTBOX_BYTES, MAX_OUTBOX_MESSAGES } from '../../../src/consensus/transport/outbox.ts';
+import { until } from '../../until.ts';
 import { reader } from './messages.ts';
-import { link, numbered, received, startNode, type TestNode, tick, turn, until } from './nodes.ts';
+import { link, numbered, received, startNode, type TestNode, tick, turn } from './nodes.ts';
 import { call, collect, helloOf, serve, welcome } from './raw.ts';
 
 const filling = 'x'.repeat(500);

@@ -7,10 +7,11 @@ import { HEARTBEAT } from '../../../src/consensus/codec/frame.ts';
 import { encodeFrame } from '../../../src/consensus/codec/messages.ts';
 import type { Run } from '../../../src/consensus/register/run.ts';
 import { MAX_FRAME_BYTES } from '../../../src/consensus/transport/channel.ts';
+import { until } from '../../until.ts';
 import { BY_NAME } from '../codec/numbered.ts';
 import { fields } from '../codec/written.ts';
 import { run } from '../engine/messages.ts';
-import { downs, numbered, portOf, received, startNode, type TestNode, tick, until } from './nodes.ts';
+import { downs, numbered, portOf, received, startNode, type TestNode, tick, tickUntil } from './nodes.ts';
 import { type Call, call, frame, helloOf, serve, welcome } from './raw.ts';
 
 const caller = '127.0.0.1:9';
@@ -169,13 +170,7 @@ for (const [what, reply] of replies) {
     const peer = normalizeNode({ host: '127.0.0.2', port: portOf(server) });
     t.is(nodeEndpoint(peer).port, portOf(server));
     a.configure([a.node, peer]);
-    let turns = 0;
-    await until(
-      () => calls === 3,
-      () => {
-        if (turns++ % 20 === 0) tick(1, a);
-      },
-    );
+    await tickUntil(() => calls === 3, a);
     t.deepEqual(a.events, []);
     t.is(a.logged.length, 1);
     t.deepEqual([...paths], ['/peer/link']);

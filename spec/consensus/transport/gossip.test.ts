@@ -1,13 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { mock } from 'node:test';
 import test from 'ava';
 import { GOSSIP_INTERVAL_MS, MAX_NODES, ticks } from '../../../src/base/limits.ts';
-import { nodeEndpoint } from '../../../src/consensus/cluster/addresses.ts';
 import { firstConfiguration } from '../../../src/consensus/cluster/configuration.ts';
+import { peerTimeouts } from '../../../src/consensus/cluster/peer-timeouts.ts';
 import { INVITATION_PATH, MAX_INVITATION_BODY } from '../../../src/consensus/transport/peer-routes.ts';
 import { GOSSIP_DELAY_MS, linkTimings } from '../../../src/consensus/transport/timings.ts';
-import { link, startNode, tick, turn, until } from './nodes.ts';
-import { type RawServer, serve } from './raw.ts';
+import { until } from '../../until.ts';
+import { link, startNode, tick, tickSlowly, tickUntil } from './nodes.ts';
+import { ask, type RawServer, serve } from './raw.ts';
+import { quiet } from './traffic.ts';
 
 interface Peer extends RawServer {
   readonly invitations: unknown[];
@@ -37,10 +38,6 @@ async function body(request: IncomingMessage): Promise<string> {
   return text;
 }
 
-async function waitTurns(times: number): Promise<void> {
-  for (let time = 0; time < times; time += 1) await turn();
-}
-
 test('a peer without a link is sent the configuration, whichever side dials', async (t) => {
   const ok = (response: ServerResponse) => void response.writeHead(204).end();
   const [lower, higher] = await Promise.all([peerAt('127.0.0.1', ok), peerAt('127.0.0.3', ok)]);
@@ -48,7 +45,7 @@ test('a peer without a link is sent the configuration, whichever side dials', as
   const nodes = [lower.node, b.node, higher.node];
   b.configure(nodes);
   tick(ticks(GOSSIP_DELAY_MS), b);
-  await waitTurns(20);
+  await quiet();
   t.deepEqual([lower.invitations, higher.invitations], [[], []], 'not yet');
   tick(1, b);
   await until(() => lower.invitations.length === 1 && higher.invitations.length === 1);
@@ -68,7 +65,7 @@ test('a peer without a link is sent the configuration, whichever side dials', as
   const sentCount = () => b.logged.filter(({ event }) => event === 'configuration sent').length;
   await until(() => sentCount() === 2);
   tick(ticks(GOSSIP_INTERVAL_MS) - 1, b);
-  await waitTurns(20);
+  await quiet();
   t.deepEqual([lower.invitations.length, higher.invitations.length], [1, 1], 'not again so soon');
   tick(2, b);
   await until(() => lower.invitations.length === 2 && higher.invitations.length === 2);
@@ -86,9 +83,7 @@ test('a peer that lost its link gets a hello within one second, except in large 
 });
 
 test('only one invitation per peer is in flight, and close() aborts it', async (t) => {
-  // With timers frozen the request cannot time out, so only an abort lets close() return.
-  mock.timers.enable({ apis: ['setTimeout'] });
-  t.teardown(() => mock.timers.reset());
+  // The clock stands still, so only an abort lets close() return.
   const mute = await peerAt('127.0.0.3', () => {});
   t.teardown(() => mute.close());
   const b = await startNode('127.0.0.2');
@@ -96,7 +91,7 @@ test('only one invitation per peer is in flight, and close() aborts it', async (
   tick(ticks(GOSSIP_DELAY_MS) + 1, b);
   await until(() => mute.invitations.length === 1);
   tick(5 * ticks(GOSSIP_INTERVAL_MS), b);
-  await waitTurns(20);
+  await quiet();
   t.is(mute.invitations.length, 1);
   await b.kill();
 });
@@ -104,10 +99,7 @@ test('only one invitation per peer is in flight, and close() aborts it', async (
 test('an unconfigured node receives the invitation, and the sender logs its response', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   a.configure([a.node, b.node]);
-  await until(
-    () => b.invitations.length > 0,
-    () => tick(1, a),
-  );
+  await tickUntil(() => b.invitations.length > 0, a);
   const { configuration } = a;
   const state = { configuration, stores: {}, moves: {}, drained: [], cluster: [a.node, b.node] };
   t.deepEqual(b.invitations[0], { address: b.node, from: a.node, ...state });
@@ -119,10 +111,10 @@ test('an unconfigured node receives the invitation, and the sender logs its resp
 
 test('a malformed invitation is rejected with the reason', async (t) => {
   const b = await startNode('127.0.0.2');
-  const { host, port } = nodeEndpoint(b.node);
   const invite = async (body: string) => {
-    const response = await fetch(`http://${host}:${port}${INVITATION_PATH}`, { method: 'POST', body });
-    return `${response.status} ${await response.text()}`;
+    // Otherwise the node would close the connection while a large body is still being written.
+    const { status, text } = await ask(b.node, INVITATION_PATH, body, { connection: 'keep-alive' });
+    return `${status} ${text}`;
   };
   const state = {
     configuration: firstConfiguration([b.node]),
@@ -149,10 +141,7 @@ test('an empty node at the address of a removed node is not invited', async (t) 
   const b = await startNode('127.0.0.2');
   b.configure([removed.node, b.node, voter.node]);
   b.configuration = { ...firstConfiguration([b.node, voter.node]), epoch: 2 };
-  await until(
-    () => voter.invitations.length > 1,
-    () => tick(1, b),
-  );
+  await tickUntil(() => voter.invitations.length > 1, b);
   t.deepEqual(removed.invitations, []);
   await b.kill();
   removed.close();
@@ -162,10 +151,7 @@ test('an empty node at the address of a removed node is not invited', async (t) 
 test('peers with a link are not sent the configuration', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
-  for (let time = 0; time < 3 * ticks(GOSSIP_DELAY_MS); time += 1) {
-    tick(1, a, b);
-    await waitTurns(5);
-  }
+  await tickSlowly(3 * ticks(GOSSIP_DELAY_MS), a, b);
   for (const { logged } of [a, b])
     t.deepEqual(
       logged.map(({ event }) => event),
@@ -187,11 +173,8 @@ test('a peer that rejects the hello is not sent the configuration, and its reaso
   b.configure([b.node, other.node]);
   tick(ticks(GOSSIP_DELAY_MS), b);
   for (let times = 1; times <= 3; times += 1) {
-    await until(
-      () => hellos() === times,
-      () => tick(1, b),
-    );
-    await waitTurns(20);
+    await tickUntil(() => hellos() === times, b);
+    await quiet();
   }
   const warnings = b.logged.filter(({ level }) => level === 'warn');
   t.deepEqual(
@@ -239,7 +222,10 @@ test('a node reports its ID with or without a configuration', async (t) => {
 test('whoAmI skips an address that does not respond', async (t) => {
   const mute = await serve('127.0.0.4', { onRequest: () => {} });
   const a = await startNode('127.0.0.1');
-  t.deepEqual(await a.links.whoAmI([mute.node, a.node]), [a.node]);
+  const found = a.links.whoAmI([mute.node, a.node]);
+  await quiet();
+  a.clock.advance(peerTimeouts().request);
+  t.deepEqual(await found, [a.node]);
   await a.kill();
   mute.close();
 });

@@ -10,6 +10,7 @@ import { HELLO_HEADER, LINK_PROTOCOL } from '../../../src/consensus/transport/he
 import { MAX_DIAL_BACKOFF_MS } from '../../../src/consensus/transport/timings.ts';
 import { counterVote } from '../../../src/counter/machine.ts';
 import { zero } from '../../../src/counter/state/state.ts';
+import { until } from '../../until.ts';
 import { BY_NAME } from '../codec/numbered.ts';
 import {
   downs,
@@ -20,10 +21,11 @@ import {
   startNode,
   type TestNode,
   tick,
+  tickUntil,
   turn,
-  until,
 } from './nodes.ts';
-import { call, helloOf, serve, welcome } from './raw.ts';
+import { ask, call, helloOf, serve, welcome } from './raw.ts';
+import { quiet } from './traffic.ts';
 
 const numbers = (from: number, to: number) =>
   Array.from({ length: to - from }, (_, index) => numbered(from + index));
@@ -93,10 +95,7 @@ test('node IDs decode correctly even if the two sides list the nodes in a differ
   const absent = '127.0.0.3:9';
   a.configure([a.node, b.node, absent]);
   b.configure([absent, b.node, a.node]);
-  await until(
-    () => a.links.alive().size === 1 && b.links.alive().size === 1,
-    () => a.links.tick(),
-  );
+  await tickUntil(() => a.links.alive().size === 1 && b.links.alive().size === 1, a);
   const messages = [a.node, b.node, absent, '127.0.0.4'].map(
     (node) =>
       ({
@@ -136,10 +135,7 @@ test('frames that arrive in the same chunk as the upgrade request or response ar
   });
   const nodes = [a.node, stub.node];
   a.configure(nodes);
-  await until(
-    () => received(a).length === 1,
-    () => a.links.tick(),
-  );
+  await tickUntil(() => received(a).length === 1, a);
   t.deepEqual(received(a), [numbered(7)]);
   await a.kill();
   stub.close();
@@ -147,10 +143,9 @@ test('frames that arrive in the same chunk as the upgrade request or response ar
 
 test('a link request without an Upgrade header gets a 426', async (t) => {
   const b = await startNode('127.0.0.2');
-  const { host, port } = nodeEndpoint(b.node);
-  const response = await fetch(`http://${host}:${port}/peer/link`);
-  t.deepEqual([response.status, response.headers.get('upgrade')], [426, LINK_PROTOCOL]);
-  t.is(response.headers.get('quorate-error'), 'peer-rejected');
+  const response = await ask(b.node, '/peer/link');
+  t.deepEqual([response.status, response.headers.upgrade], [426, LINK_PROTOCOL]);
+  t.is(response.headers['quorate-error'], 'peer-rejected');
   await b.kill();
 });
 
@@ -274,12 +269,9 @@ test('the dial backoff resets only after a link has stayed up for a while', asyn
     tick(2, a);
   };
   await cut(1);
-  for (let turns = 0; turns < 50; turns += 1) await turn();
+  await quiet();
   t.is(ups(), 1);
-  await until(
-    () => ups() === 2,
-    () => a.links.tick(),
-  );
+  await tickUntil(() => ups() === 2, a);
   tick(ticks(MAX_DIAL_BACKOFF_MS), a);
   await cut(2);
   await until(() => ups() === 3);

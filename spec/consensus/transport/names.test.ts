@@ -8,7 +8,8 @@ import { MAX_HOST_NAMES, Resolver } from '../../../src/base/net/resolver.ts';
 import { type LookupResult, SystemLookup } from '../../../src/base/net/system-lookup.ts';
 import { authority, type Given, identity, securityOf } from '../../base/security/credentials.ts';
 import { FakeClock } from '../../fake-clock.ts';
-import { downs, portOf, startNode, tick, until } from './nodes.ts';
+import { downs, portOf, startNode, tick } from './nodes.ts';
+import { quiet } from './traffic.ts';
 
 const at = (...addresses: string[]): LookupResult => ({ found: addresses.map((address) => ({ address })) });
 
@@ -30,7 +31,6 @@ async function pair(t: ExecutionContext, given: Given = {}, hostOfB = '127.0.0.2
     ['b.test', at(hostOfB)],
   ]);
   const clock = new FakeClock();
-  let turns = 0;
   const start = async (name: string, host: string) => {
     const dns = resolverOf(zone, clock);
     const node = await startNode(host, name, securityOf(given, { resolver: dns.resolver, clock }));
@@ -39,12 +39,12 @@ async function pair(t: ExecutionContext, given: Given = {}, hostOfB = '127.0.0.2
   };
   const [a, b] = [await start('a.test', '127.0.0.1'), await start('b.test', hostOfB)];
   for (const { configure, node } of [a, b]) configure([a.node, b.node], { self: node });
-  const run = (holds: () => boolean) =>
-    until(holds, () => {
-      if (turns++ % 10 !== 0) return;
+  const run = async (holds: () => boolean) => {
+    for (await quiet(); !holds(); await quiet()) {
       clock.advance(TICK_MS);
       tick(1, a, b);
-    });
+    }
+  };
   const linked = () => run(() => a.links.alive().size + b.links.alive().size === 2);
   return { a, b, zone, run, linked };
 }

@@ -21,6 +21,7 @@ import type { Invitation, PeerHandlers } from '../../../src/consensus/transport/
 import { COUNTER_MACHINE } from '../../../src/counter/machine.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { STOPPED_GAUGES } from '../cluster/clock.ts';
+import { quiet, trackTraffic } from './traffic.ts';
 
 export type LinkEvent =
   | { readonly kind: 'up'; readonly peer: NodeId; readonly hello: Hello }
@@ -63,6 +64,9 @@ export interface TestNode {
   /** Simulates a killed process: destroys its connections and stops listening. */
   kill(): Promise<void>;
 }
+
+/** Turns off the timeouts of node:http, which run in real time. */
+export const NO_TIMEOUTS = { requestTimeout: 0, headersTimeout: 0, keepAliveTimeout: 0 };
 
 export async function startNode(
   host: string,
@@ -114,7 +118,8 @@ export async function startNode(
   const router = new Router();
   links.addRoutes(router);
   app.use(router.routes());
-  const server = createServer({ shouldUpgradeCallback: links.isLinkRequest }, app.callback());
+  const server = createServer({ ...NO_TIMEOUTS, shouldUpgradeCallback: links.isLinkRequest }, app.callback());
+  trackTraffic(server);
   const sockets = new Set<Socket>();
   const connectHttp = server.listeners('connection');
   const serve = (socket: Socket) => {
@@ -193,12 +198,14 @@ export function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Runs the event loop until the condition holds. The only timeout is the test's own. */
-export async function until(holds: () => boolean, each: () => void = () => {}): Promise<void> {
-  while (!holds()) {
-    each();
-    await turn();
-  }
+/** Ticks the nodes until the condition holds. Everything that one tick has sent arrives before the next. */
+export async function tickUntil(holds: () => boolean, ...nodes: readonly TestNode[]): Promise<void> {
+  for (await quiet(); !holds(); await quiet()) tick(1, ...nodes);
+}
+
+/** Like `tick`, but everything that one tick has sent arrives before the next. */
+export async function tickSlowly(times: number, ...nodes: readonly TestNode[]): Promise<void> {
+  await tickUntil(() => times-- === 0, ...nodes);
 }
 
 /** Configures the nodes as one cluster, and waits until they are fully linked. */
@@ -208,15 +215,8 @@ export async function link(...nodes: readonly TestNode[]): Promise<void> {
   await linked(...nodes);
 }
 
-/** Ticks until the nodes are fully linked, but only every tenth turn, so that responses arrive before a timeout. */
 export async function linked(...nodes: readonly TestNode[]): Promise<void> {
-  let turns = 0;
-  await until(
-    () => nodes.every(({ links }) => links.alive().size === nodes.length - 1),
-    () => {
-      if (turns++ % 10 === 0) for (const { links } of nodes) links.tick();
-    },
-  );
+  await tickUntil(() => nodes.every(({ links }) => links.alive().size === nodes.length - 1), ...nodes);
 }
 
 export function tick(times: number, ...nodes: readonly TestNode[]): void {

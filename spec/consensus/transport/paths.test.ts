@@ -1,11 +1,13 @@
 /** Links over paths that are long, or that drop large packets. */
+
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { TICK_MS, ticks } from '../../../src/base/limits.ts';
 import { nodeEndpoint } from '../../../src/consensus/cluster/addresses.ts';
 import { authority, type Given, identity, securityOf } from '../../base/security/credentials.ts';
-import { downs, portOf, startNode, tick, turn } from './nodes.ts';
+import { downs, portOf, startNode, tick } from './nodes.ts';
+import { quiet } from './traffic.ts';
 
 const SECURED = { own: await identity(), ca: authority.certificate, secret: 'a'.repeat(32) };
 
@@ -17,7 +19,7 @@ interface Path {
   isCut?: boolean;
 }
 
-/** Two nodes, of which `a` dials `b` over `path`. Time passes only in `run` and `step`. */
+/** Two nodes, of which `a` dials `b` over `path`. Time passes only in `run`. */
 async function pair(t: ExecutionContext, path: Path, given: Given = {}) {
   const oneWay = (path.roundTripMs ?? 0) / 2 / TICK_MS;
   const due: (() => void)[][] = [];
@@ -56,16 +58,17 @@ async function pair(t: ExecutionContext, path: Path, given: Given = {}) {
   const step = () => {
     for (const act of due.shift() ?? []) act();
     tick(1, a, b);
+    a.clock.advance(TICK_MS);
   };
   const run = async (milliseconds: number) => {
     for (let left = ticks(milliseconds); left > 0; left -= 1) {
       step();
-      for (let turns = 0; turns < 10; turns += 1) await turn();
+      await quiet();
     }
   };
   const warnings = () => a.logged.filter(({ level }) => level === 'warn').map(({ event }) => event);
   const isLinked = () => [a, b].every(({ logged }) => logged.some(({ event }) => event === 'link up'));
-  return { a, b, far, step, run, warnings, isLinked };
+  return { a, b, far, run, warnings, isLinked };
 }
 
 for (const roundTripMs of [200, 600]) {
@@ -80,10 +83,10 @@ for (const roundTripMs of [200, 600]) {
 }
 
 test('a request to a peer succeeds although its round trips add up to more than the timeout', async (t) => {
-  const { a, far, step } = await pair(t, { roundTripMs: 220 }, SECURED);
-  const clock = setInterval(step, TICK_MS);
-  t.teardown(() => clearInterval(clock));
-  t.is((await a.links.identify([far])).size, 1);
+  const { a, far, run } = await pair(t, { roundTripMs: 220 }, SECURED);
+  const found = a.links.identify([far]);
+  await run(3_000);
+  t.is((await found).size, 1);
 });
 
 test('an attempt that a partition has swallowed does not delay the link once it heals', async (t) => {

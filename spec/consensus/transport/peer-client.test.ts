@@ -4,7 +4,7 @@ import { peerTimeouts } from '../../../src/consensus/cluster/peer-timeouts.ts';
 import { createPeerClient, MAX_PEER_RESPONSE_BYTES } from '../../../src/consensus/transport/peer-client.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { startNode } from './nodes.ts';
-import { serve } from './raw.ts';
+import { send, serve } from './raw.ts';
 
 test('a response is returned in full, unless it exceeds MAX_PEER_RESPONSE_BYTES', async (t) => {
   const client = createPeerClient(new FakeClock());
@@ -66,8 +66,8 @@ for (const [peerTimeout, expected] of [
 
 test('a peer route responds to HEAD like GET, without the body', async (t) => {
   const { node, kill } = await startNode('127.0.0.1');
-  const reply = await fetch(`http://${node}/peer/nonce`, { method: 'HEAD' });
-  t.is(reply.status, 200);
-  t.is(reply.headers.get('content-length'), `${'nonce of 127.0.0.1'.length}`);
+  const reply = await send(node, '/peer/nonce', { method: 'HEAD', agent: false });
+  t.is(reply.resume().statusCode, 200);
+  t.is(reply.headers['content-length'], `${'nonce of 127.0.0.1'.length}`);
   await kill();
 });

@@ -5,15 +5,16 @@ import {
   cloneReportSchema,
   QUERY_PATH,
 } from '../../../src/consensus/transport/peer-routes.ts';
-import { instanceAt, link, startNode, type TestNode, until } from './nodes.ts';
+import { until } from '../../until.ts';
+import { instanceAt, link, startNode, type TestNode } from './nodes.ts';
+import { quiet } from './traffic.ts';
 
 const REPORT: CloneReport = { known: null, other: 'running' };
-/** No test waits for this. */
-const LONG_MS = 600_000;
+const TIMEOUT_MS = 500;
 
-function ask(from: TestNode, to: string, timeoutMs = LONG_MS) {
+function ask(from: TestNode, to: string) {
   const query = { type: 'cloneCheck', id: 'c', instance: instanceAt('c'), isLinked: false } as const;
-  return from.links.query({ id: to, address: to }, query, cloneReportSchema, timeoutMs);
+  return from.links.query({ id: to, address: to }, query, cloneReportSchema, TIMEOUT_MS);
 }
 
 async function pair(t: ExecutionContext) {
@@ -50,10 +51,11 @@ test('a query is repeated over HTTP if its link closes', async (t) => {
 test('a query is repeated over HTTP if the link brings no reply in time', async (t) => {
   const { a, b, requests } = await pair(t);
   (b.links.mesh.linkTo(a.node) as Link).sendMesh = () => false;
-  // On a slow machine, the HTTP request can time out too.
-  let result: CloneReport | null = null;
-  for (let timeoutMs = 50; result === null && timeoutMs < 10_000; timeoutMs *= 2)
-    result = await ask(a, b.node, timeoutMs);
-  t.deepEqual(result, REPORT);
-  t.true(requests.length > 0);
+  const result = ask(a, b.node);
+  a.clock.advance(TIMEOUT_MS - 1);
+  await quiet();
+  t.is(requests.length, 0);
+  a.clock.advance(1);
+  t.deepEqual(await result, REPORT);
+  t.is(requests.length, 1);
 });

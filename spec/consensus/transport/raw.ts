@@ -1,6 +1,12 @@
 /** Fake peers that send whatever a test tells them to. */
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestOptions,
+  request,
+  type ServerResponse,
+} from 'node:http';
 import { connect, createServer as createNetServer, type Server as NetServer, type Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
 import { nodeEndpoint, normalizeNode } from '../../../src/consensus/cluster/addresses.ts';
@@ -15,7 +21,7 @@ import {
   hello,
   LINK_PROTOCOL,
 } from '../../../src/consensus/transport/hello.ts';
-import { instanceAt, portOf } from './nodes.ts';
+import { instanceAt, NO_TIMEOUTS, portOf } from './nodes.ts';
 
 export function helloOf(
   from: NodeId,
@@ -66,6 +72,25 @@ export async function call(to: NodeId, fromHost: string, hello: string): Promise
   return { socket, response, payloads, text, closed };
 }
 
+/** Sends a GET, or a POST with `body`, on a new connection. Unlike `fetch`, it has no timeouts in real time. */
+export async function ask(node: NodeId, path: string, body?: string, headers: Record<string, string> = {}) {
+  const method = body === undefined ? 'GET' : 'POST';
+  const response = await send(node, path, { method, headers, agent: false }, body);
+  return { status: response.statusCode, headers: response.headers, text: await textOf(response) };
+}
+
+/** Resolves once the head of the response has arrived. */
+export function send(
+  node: NodeId,
+  path: string,
+  options: RequestOptions,
+  body?: string,
+): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    request(`http://${node}${path}`, options, resolve).on('error', reject).end(body);
+  });
+}
+
 async function textOf(response: IncomingMessage): Promise<string> {
   let text = '';
   for await (const chunk of response) text += String(chunk);
@@ -96,7 +121,7 @@ export async function serve(
 ): Promise<RawServer> {
   const sockets = new Set<Duplex>();
   const server = createServer(
-    { requestTimeout: 0, shouldUpgradeCallback: () => onUpgrade !== undefined },
+    { ...NO_TIMEOUTS, shouldUpgradeCallback: () => onUpgrade !== undefined },
     onRequest,
   );
   server.on('upgrade', (request, socket) => {
@@ -150,7 +175,7 @@ export async function startProxy(host: string): Promise<Cable & RawServer> {
     pairs.push({ caller, target });
     for (const socket of [caller, target]) {
       sockets.add(socket);
-      socket.on('error', () => {});
+      socket.setNoDelay().on('error', () => {});
       socket.on('close', () => sockets.delete(socket));
     }
     caller.pipe(target);

@@ -5,7 +5,8 @@ import test, { type ExecutionContext } from 'ava';
 import { nodeEndpoint } from '../../../src/consensus/cluster/addresses.ts';
 import { HEARTBEAT } from '../../../src/consensus/codec/frame.ts';
 import { type Hello, LINK_PROTOCOL, PEER_PROTOCOL } from '../../../src/consensus/transport/hello.ts';
-import { startNode, type TestNode, tick, turn, until } from './nodes.ts';
+import { until } from '../../until.ts';
+import { startNode, type TestNode, tickUntil, turn } from './nodes.ts';
 import { call, helloOf, serve, welcome } from './raw.ts';
 
 const caller = '127.0.0.2:9';
@@ -169,19 +170,13 @@ test('a dialer logs each rejection reason once, and keeps retrying', async (t) =
   let calls = 0;
   a.configure(nodes);
   const rejections = () => a.logged.filter(({ event }) => event === 'link rejected');
-  await until(
-    () => rejections().length === 1,
-    () => a.links.tick(),
-  );
+  await tickUntil(() => rejections().length === 1, a);
   b.admit = () => {
     calls += 1;
     return calls < 4 ? 'first reason' : calls < 8 ? 'second reason' : null;
   };
   b.configure(nodes);
-  await until(
-    () => a.links.alive().size === 1 && b.links.alive().size === 1,
-    () => a.links.tick(),
-  );
+  await tickUntil(() => a.links.alive().size === 1 && b.links.alive().size === 1, a);
   t.deepEqual(
     rejections().map(({ level, fields }) => ({ level, ...fields })),
     [
@@ -204,10 +199,7 @@ test('a link never comes up if the dialer rejects the accepting peer', async (t)
   const nodes = [a.node, b.node];
   a.configure(nodes);
   b.configure(nodes);
-  await until(
-    () => b.links.alive().size === 1,
-    () => a.links.tick(),
-  );
+  await tickUntil(() => b.links.alive().size === 1, a);
   t.deepEqual(
     [...a.events, ...b.events].map(({ kind }) => kind),
     ['up', 'up'],
@@ -251,10 +243,7 @@ for (const [how, other, reason] of responses) {
     });
     const nodes = [a.node, stub.node];
     a.configure(nodes);
-    await until(
-      () => a.logged.length > 0,
-      () => tick(1, a),
-    );
+    await tickUntil(() => a.logged.length > 0, a);
     t.regex(String(a.logged[0]?.fields.reason), reason);
     t.deepEqual(a.events, []);
     await a.kill();

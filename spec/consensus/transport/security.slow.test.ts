@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { connect, createServer, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
-import { TICK_MS } from '../../../src/base/limits.ts';
 import { OPEN, type Security } from '../../../src/base/security/security.ts';
 import { nodeEndpoint } from '../../../src/consensus/cluster/addresses.ts';
 import { NO_ACKS } from '../../../src/consensus/register/acks.ts';
@@ -18,7 +17,8 @@ import {
   securityOf,
 } from '../../base/security/credentials.ts';
 import { FakeClock } from '../../fake-clock.ts';
-import { numbered, portOf, received, startNode, type TestNode, until } from './nodes.ts';
+import { until } from '../../until.ts';
+import { numbered, portOf, received, startNode, type TestNode, tickSlowly } from './nodes.ts';
 
 const secret = 'a'.repeat(32);
 const ca = authority.certificate;
@@ -31,19 +31,14 @@ const root = await newCa(null);
 const [intermediate, sibling] = [await newCa(root), await newCa(root)];
 const belowIntermediate = { own: await identity(intermediate), ca: intermediate.certificate };
 
-/** Two configured nodes on real timers. The first one dials. */
+/** Two configured nodes, after the first one has dialed once. */
 async function pair(t: ExecutionContext, dialing: Security, accepting: Security) {
   const first = await startNode('127.0.0.1', 'first', dialing);
   const second = await startNode('127.0.0.2', 'second', accepting);
   const nodes = [first, second] as const;
   for (const { configure } of nodes) configure(nodes.map(({ node }) => node));
-  const clock = setInterval(() => {
-    for (const { links } of nodes) links.tick();
-  }, TICK_MS);
-  t.teardown(async () => {
-    clearInterval(clock);
-    await Promise.all(nodes.map((node) => node.kill()));
-  });
+  t.teardown(async () => void (await Promise.all(nodes.map((node) => node.kill()))));
+  await tickSlowly(1, ...nodes);
   return nodes;
 }
 

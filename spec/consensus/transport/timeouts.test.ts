@@ -9,6 +9,7 @@ import {
   linkTimings,
   SLOW_HANDSHAKE_TIMEOUT_MS,
 } from '../../../src/consensus/transport/timings.ts';
+import { until } from '../../until.ts';
 import {
   downs,
   linked,
@@ -18,10 +19,10 @@ import {
   startNode,
   type TestNode,
   tick,
-  turn,
-  until,
+  tickSlowly,
 } from './nodes.ts';
 import { call, helloOf, startProxy } from './raw.ts';
+import { quiet } from './traffic.ts';
 
 /** Two linked nodes. The second is reachable only through a proxy. */
 async function proxied() {
@@ -45,10 +46,6 @@ async function exchange(a: TestNode, b: TestNode): Promise<void> {
   await until(() => received(a).length !== before[0] && received(b).length !== before[1]);
 }
 
-async function waitTurns(times: number): Promise<void> {
-  for (let time = 0; time < times; time += 1) await turn();
-}
-
 test('both sides detect a network partition by heartbeat timeout, and destroy their sockets', async (t) => {
   const { a, b, proxy } = await proxied();
   proxy.cut('both');
@@ -68,17 +65,14 @@ for (const direction of ['to target', 'to caller'] as const) {
     const { a, b, proxy } = await proxied();
     proxy.cut(direction);
     const [deaf, other] = direction === 'to target' ? [b, a] : [a, b];
-    for (let time = 0; time < ticks(DEFAULT_PEER_TIMEOUT_MS) - 1; time += 1) {
-      tick(1, a, b);
-      await waitTurns(10);
-    }
+    await tickSlowly(ticks(DEFAULT_PEER_TIMEOUT_MS) - 1, a, b);
     t.deepEqual([downs(a), downs(b)], [[], []]);
     tick(1, a, b);
     t.deepEqual([downs(deaf), downs(other)], [['heartbeat timeout'], []]);
     // The other side either sees the connection close or times out too.
     for (let time = 0; time < ticks(DEFAULT_PEER_TIMEOUT_MS) && downs(other).length === 0; time += 1) {
       tick(1, other);
-      await waitTurns(10);
+      await quiet();
     }
     t.is(downs(other).length, 1);
     proxy.close();
@@ -88,10 +82,7 @@ for (const direction of ['to target', 'to caller'] as const) {
 
 test('heartbeats keep an idle link up in both directions', async (t) => {
   const { a, b, proxy } = await proxied();
-  for (let time = 0; time < 3 * ticks(DEFAULT_PEER_TIMEOUT_MS); time += 1) {
-    tick(1, a, b);
-    await waitTurns(10);
-  }
+  await tickSlowly(3 * ticks(DEFAULT_PEER_TIMEOUT_MS), a, b);
   t.deepEqual([downs(a), downs(b)], [[], []]);
   proxy.close();
   await Promise.all([a.kill(), b.kill()]);
@@ -119,10 +110,10 @@ test('a heartbeat is sent only after HEARTBEAT_INTERVAL_MS without a message', a
 
 test('time during which the process is suspended does not count toward the heartbeat timeout', async (t) => {
   const { a, b, proxy } = await proxied();
-  // Block the process: the clock advances, but no tick fires.
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, DEFAULT_PEER_TIMEOUT_MS + 100);
+  // The clock advances, but no tick fires.
+  for (const { clock } of [a, b]) clock.advance(DEFAULT_PEER_TIMEOUT_MS + 100);
   tick(1, a, b);
-  await waitTurns(10);
+  await quiet();
   await exchange(a, b);
   t.deepEqual([downs(a), downs(b)], [[], []]);
   proxy.close();
@@ -153,12 +144,12 @@ test('a peer that accepts but never responds is redialed after HANDSHAKE_TIMEOUT
   for (const [tries, pause] of [2, 3, 6, 12, 15, 15].entries()) {
     await until(() => calls === tries + 1);
     tick(ticks(HANDSHAKE_TIMEOUT_MS) - 1, a);
-    await waitTurns(20);
+    await quiet();
     t.is(open, tries === 0 ? 1 : 2, 'still trying, and so is the first attempt');
     tick(1, a);
     await until(() => open === 1);
     tick(pause - 1, a);
-    await waitTurns(20);
+    await quiet();
     t.is(calls, tries + 1, `pause of ${pause} ticks`);
     tick(1, a);
   }
@@ -179,7 +170,7 @@ test('a peer that never confirms the link is disconnected after the handshake ti
     isCut = true;
   });
   tick(ticks(SLOW_HANDSHAKE_TIMEOUT_MS) - 1, b);
-  await waitTurns(20);
+  await quiet();
   t.false(isCut);
   tick(1, b);
   await mute.closed;
