@@ -66,7 +66,7 @@ export function rateLimitClient(t: ExecutionContext, address: string) {
         responseDeserialize,
         request,
         metadata,
-        { deadline: Date.now() + timeoutMs },
+        timeoutMs === Infinity ? {} : { deadline: Date.now() + timeoutMs },
         (error, response) =>
           resolve(
             error

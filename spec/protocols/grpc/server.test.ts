@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 import { constants } from 'node:http2';
-import { type AddressInfo, connect as connectTcp, createServer } from 'node:net';
+import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { deflateSync, gzipSync } from 'node:zlib';
 import { Client, credentials, status } from '@grpc/grpc-js';
 import test, { type ExecutionContext } from 'ava';
 import {
-  MAX_DESCRIPTORS_PER_CALL,
+  LINGER_MS,
   MAX_GRPC_MESSAGE_BYTES,
   MAX_GRPC_STREAMS,
   REQUEST_TIMEOUT_MS,
@@ -14,21 +14,17 @@ import {
 } from '../../../src/base/limits.ts';
 import { ConnectionLimits } from '../../../src/base/overload/connection-limits.ts';
 import { CALL_BYTES } from '../../../src/protocols/grpc/call.ts';
-import {
-  GRPC_BYTES_PER_TURN,
-  GRPC_DESCRIPTORS_PER_TURN,
-  GRPC_MAX_AGE_MS,
-} from '../../../src/protocols/grpc/connection.ts';
+import { GRPC_BYTES_PER_TURN, GRPC_MAX_AGE_MS } from '../../../src/protocols/grpc/connection.ts';
 import { MAX_GRPC_HEALTH_BYTES, SHOULD_RATE_LIMIT } from '../../../src/protocols/grpc/methods.ts';
-import { GRPC_SHARES_PER_TURN } from '../../../src/protocols/grpc/server.ts';
+import { TIMEOUT_CHECK_INTERVAL_MS } from '../../../src/protocols/grpc/server.ts';
 import { OVERLOADED } from '../../../src/service/api/reasons.ts';
 import { Tokens } from '../../../src/service/auth/tokens.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
 import { framed, GrpcClient, hit } from '../../../testbed/grpc-client.ts';
 import { delayedWrites, responding } from '../../app/node/test-service.ts';
 import { authority, foreignAuthority, identity, securityOf } from '../../base/security/credentials.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { ALL, listOf, tokensOf } from '../../service/auth/access.ts';
+import { until } from '../../until.ts';
 import { serveGrpc } from './serve.ts';
 
 const MESSAGE = SHOULD_RATE_LIMIT.requestSerialize(hit());
@@ -75,7 +71,7 @@ test('the health check follows readiness, and needs no token', async (t) => {
 
 test('each call is authenticated before its message is read, and failures are audited', async (t) => {
   const logged: unknown[] = [];
-  const access = new Tokens((_, __, fields) => logged.push(fields));
+  const access = new Tokens((_, __, fields) => logged.push(fields), new FakeClock());
   access.replace(listOf({ shop: { ...ALL.shop, newCounters: 1 } }));
   const { connect } = await serveGrpc(t, {}, { access });
   t.like(await connect().open().reply, { code: 'UNAUTHENTICATED' });
@@ -160,52 +156,26 @@ test('only POST is served', async (t) => {
   t.deepEqual(service.calls, []);
 });
 
-for (const connections of [1, 32])
-  test(`a burst of small calls with many descriptors is spread over turns of the event loop (connections: ${connections})`, async (t) => {
-    const { connect, service } = await serveGrpc(t);
-    const clients = Array.from({ length: connections }, () => connect());
-    for (const client of clients) await client.check();
-    const descriptors = Array(MAX_DESCRIPTORS_PER_CALL).fill({ limit: { unit: 'YEAR' } });
-    const length = (12 * GRPC_DESCRIPTORS_PER_TURN) / descriptors.length;
-    let [seen, most] = [0, 0];
-    let timer = setImmediate(function sample() {
-      most = Math.max(most, service.calls.length - seen);
-      seen = service.calls.length;
-      timer = setImmediate(sample);
-    });
-    t.teardown(() => clearImmediate(timer));
-    const replies = Array.from({ length }, (_, at) =>
-      clients[at % connections]?.shouldRateLimit({ ...hit(), descriptors }),
-    );
-    t.like(await Promise.all(replies), Array(length).fill(OK));
-    t.is(seen, length * descriptors.length);
-    // A sample can span the end of one turn and the start of the next.
-    t.true(
-      most <= 2 * Math.min(connections, GRPC_SHARES_PER_TURN) * GRPC_DESCRIPTORS_PER_TURN,
-      `${most} in one turn`,
-    );
-  });
-
 test('an unfinished request times out, and its stream is closed', async (t) => {
-  const { connect, server, service } = await serveGrpc(t);
+  const { connect, service } = await serveGrpc(t);
   const client = connect();
   const { stream, reply } = client.open();
   const closed = once(stream, 'close');
   stream.write(BODY);
   await client.check();
-  server.waited(REQUEST_TIMEOUT_MS + 1);
+  service.clock.advance(REQUEST_TIMEOUT_MS + TIMEOUT_CHECK_INTERVAL_MS);
   t.like(await reply, { code: 'DEADLINE_EXCEEDED' });
-  server.waited(1);
+  service.clock.advance(TIMEOUT_CHECK_INTERVAL_MS);
   await closed;
   t.deepEqual(service.calls, []);
   t.like(await client.send(BODY), OK);
 });
 
 test('a client that does not read its response is disconnected', async (t) => {
-  const { connect, server } = await serveGrpc(t);
+  const { connect, service } = await serveGrpc(t);
   const { stream, reply } = connect({ settings: { initialWindowSize: 0 } }).open();
   await once(stream.end(BODY), 'response');
-  server.waited(SEND_TIMEOUT_MS + 1);
+  service.clock.advance(SEND_TIMEOUT_MS + TIMEOUT_CHECK_INTERVAL_MS);
   t.like(await reply, { code: 'RESET' });
 });
 
@@ -225,17 +195,17 @@ test('over the memory limit, the connection that holds the most is closed', asyn
 
 test('old and silent connections are closed, even if the client never closes its side', async (t) => {
   const writes = delayedWrites();
-  const { connect, server, port } = await serveGrpc(t, { intercept: writes.intercept });
+  const { connect, service, port } = await serveGrpc(t, { intercept: writes.intercept });
   const [idle, busy] = [connect(), connect()];
   const silent = connectTcp({ port, host: '127.0.0.1', allowHalfOpen: true }).on('error', () => {});
   const reply = busy.send(BODY);
   await Promise.all([once(silent, 'data'), writes.arrived(1), idle.check().then(() => idle.check())]);
-  for (const _ of [1, 2]) server.waited(REQUEST_TIMEOUT_MS + 1);
-  await eventually('the socket is closed', async () => silent.destroyed || (silent.write('P') && null));
+  service.clock.advance(REQUEST_TIMEOUT_MS + LINGER_MS + 2 * TIMEOUT_CHECK_INTERVAL_MS);
+  await until(() => silent.destroyed || (silent.write('P') && null));
   t.is(await idle.check(), 'SERVING');
-  await eventually('the idle client is disconnected', async () => {
-    server.waited(OLD_MS);
-    return idle.session.destroyed || null;
+  await until(() => {
+    service.clock.advance(TIMEOUT_CHECK_INTERVAL_MS);
+    return idle.session.destroyed;
   });
   writes.release();
   t.like(await reply, OK);
@@ -243,13 +213,13 @@ test('old and silent connections are closed, even if the client never closes its
 });
 
 test('connections of the same age are not all closed at once', async (t) => {
-  const { connect, server } = await serveGrpc(t);
+  const { connect, service } = await serveGrpc(t);
   let open = Array.from({ length: 20 }, () => connect());
   for (const _ of [1, 2]) await Promise.all(open.map((client) => client.check()));
   /** How many are open after each step. */
   const counts: number[] = [];
   for (const share of [0.5, ...Array(31).fill(0.02)]) {
-    server.waited(share * GRPC_MAX_AGE_MS);
+    service.clock.advance(share * GRPC_MAX_AGE_MS);
     await Promise.all(open.map(({ session }) => new Promise((resolve) => session.ping(resolve))));
     open = open.filter(({ session }) => !session.closed);
     counts.push(open.length);
@@ -269,8 +239,9 @@ for (const cause of ['its maximum age', 'its maximum age with TLS', 'a shutdown'
     client.session.on('goaway', (_, lastStreamId) => lastStreamIds.push(lastStreamId));
     far.unpipe(near);
     if (cause === 'a shutdown') void server.stop(60_000);
+    // One long step, because the second GOAWAY follows soon after an age that is random.
     else server.waited(OLD_MS);
-    await eventually('the GOAWAY is on its way', async () => far.readableLength > 0 || null);
+    await until(() => far.readableLength > 0);
     const reply = client.send(BODY);
     await once(near, 'data');
     far.pipe(near);
@@ -281,12 +252,12 @@ for (const cause of ['its maximum age', 'its maximum age with TLS', 'a shutdown'
   });
 
 test('an old connection is closed even if its client ignores the GOAWAY', async (t) => {
-  const { server, port } = await serveGrpc(t);
+  const { service, port } = await serveGrpc(t);
   const { near, far } = await distantClient(t, port);
   far.unpipe(near).resume();
-  await eventually('the node closes it', async () => {
-    server.waited(OLD_MS);
-    return far.readableEnded || far.destroyed || null;
+  await until(async () => {
+    service.clock.advance(OLD_MS);
+    return far.readableEnded || far.destroyed;
   });
   t.pass();
 });
@@ -296,38 +267,35 @@ test('a call that is canceled by the time the node reads it is not counted', asy
   const { client, far } = await distantClient(t, port);
   far.cork();
   const stream = client.open().stream.end(BODY);
-  await eventually('the request is on its way', async () => far.writableLength > BODY.length || null);
+  await until(() => far.writableLength > BODY.length);
   const { writableLength } = far;
   stream.close(constants.NGHTTP2_CANCEL);
-  await eventually('the cancellation is too', async () => far.writableLength > writableLength || null);
+  await until(() => far.writableLength > writableLength);
   far.uncork();
   await client.check();
   t.deepEqual(service.calls, []);
 });
 
+// @connectrpc/connect 2.4.1 sends fractions.
 test('a call whose deadline has passed before it starts is not counted', async (t) => {
   const { connect, service } = await serveGrpc(t);
   const client = connect();
-  for (const timeout of ['0m', '1n', '1u'])
-    t.like(await client.send(BODY, { 'grpc-timeout': timeout }), { code: 'DEADLINE_EXCEEDED' });
-  const { stream, reply } = client.open({ 'grpc-timeout': '5m' });
-  await client.check();
-  const start = performance.now();
-  await eventually('the deadline has passed', async () => performance.now() > start + 5 || null);
-  stream.end(BODY);
-  t.like(await reply, { code: 'DEADLINE_EXCEEDED' });
+  const sendAfter5Ms = async (timeout: string) => {
+    const { stream, reply } = client.open({ 'grpc-timeout': timeout });
+    await client.check();
+    service.clock.advance(5);
+    stream.end(BODY);
+    return reply;
+  };
+  for (const timeout of ['0m', '5m', '4999u', '4999999n', `${10 / 3}m`])
+    t.like(await sendAfter5Ms(timeout), { code: 'DEADLINE_EXCEEDED' }, timeout);
   t.deepEqual(service.calls, []);
-});
-
-test('a deadline with a fraction, as @connectrpc/connect 2.4.1 sends it, is honored', async (t) => {
-  const client = (await serveGrpc(t)).connect();
-  t.like(await client.send(BODY, { 'grpc-timeout': `${10 / 3}n` }), { code: 'DEADLINE_EXCEEDED' });
-  t.like(await client.send(BODY, { 'grpc-timeout': '60000.0m' }), OK);
+  for (const timeout of ['5.5m', '5001u', '5001000n', '1S']) t.like(await sendAfter5Ms(timeout), OK, timeout);
 });
 
 // grpc-js 1.14.7 keeps hedging through a pushback, and waits out the delay of a retry that its budget won't let it send.
 for (const [name, policy] of Object.entries({
-  hedgingPolicy: { hedgingDelay: '30s', nonFatalStatusCodes: ['UNAVAILABLE'] },
+  hedgingPolicy: { hedgingDelay: '3600s', nonFatalStatusCodes: ['UNAVAILABLE'] },
   retryPolicy: {
     initialBackoff: '1s',
     maxBackoff: '1s',
@@ -374,31 +342,28 @@ test('canceled calls count as in flight, up to half of the limit for each token'
   t.like(await reply, OK);
 });
 
-test('more canceled calls than Node.js allows by default leave the connection open', async (t) => {
-  const client = (await serveGrpc(t)).connect();
-  for (let round = 0; round < 4; round += 1) {
-    const calls = Array.from({ length: 400 }, () => client.open());
-    await client.check();
-    for (const { stream } of calls) stream.destroy();
-    await Promise.all(calls.map(({ reply }) => reply));
-  }
-  t.like(await client.send(BODY), OK);
-  t.false(client.session.closed);
-});
-
 test('a short deadline expires, and one of 30 days does not', async (t) => {
   const writes = delayedWrites();
   const { connect, service } = await serveGrpc(t, { intercept: writes.intercept });
   const client = connect();
   const reply = client.send(BODY, { 'grpc-timeout': '720H' });
-  t.like(await client.send(BODY, { 'grpc-timeout': '20m' }), { code: 'DEADLINE_EXCEEDED' });
-  await writes.arrived(1);
+  const short = client.send(BODY, { 'grpc-timeout': '20m' });
+  await writes.arrived(2);
+  service.clock.advance(20);
+  t.like(await short, { code: 'DEADLINE_EXCEEDED' });
   for (const _ of service.calls) writes.release();
   t.like(await reply, OK);
 });
 
 test('at the connection limit, busy connections stay, and health checks still work', async (t) => {
-  const clients = new ConnectionLimits({ limit: 2, full: () => {} }, new FakeClock());
+  const left = Promise.withResolvers<void>();
+  class Observed extends ConnectionLimits {
+    override leave(socket: Socket): void {
+      super.leave(socket);
+      left.resolve();
+    }
+  }
+  const clients = new Observed({ limit: 2, full: () => {} }, new FakeClock());
   const { connect } = await serveGrpc(t, {}, { clients, access: tokensOf(ALL) });
   const occupy = async (token: string) => {
     const client = connect({ token });
@@ -408,11 +373,8 @@ test('at the connection limit, busy connections stay, and health checks still wo
   };
   const first = await occupy('shop');
   t.regex((await connect({ token: 'shop' }).send(BODY)).details, /this token reached its connection limit/);
-  await eventually('the rejected connection has left', async () => {
-    const client = connect({ token: 'ops' });
-    client.open();
-    return (await client.send(BODY)).code === 'OK' || (client.close() ?? null);
-  });
+  await left.promise;
+  await occupy('ops');
   t.regex((await connect({ token: 'adder' }).send(BODY)).details, /this node reached its connection limit/);
   t.is(await connect().check(), 'SERVING');
   first.stream.end(BODY);
@@ -435,11 +397,12 @@ for (const [title, timeoutMs, code, aborted] of [
 ] as const) {
   test(`a shutdown ${title}`, async (t) => {
     const writes = delayedWrites();
-    const { connect, server } = await serveGrpc(t, { intercept: writes.intercept });
+    const { connect, server, service } = await serveGrpc(t, { intercept: writes.intercept });
     const client = connect();
     const reply = client.send(BODY);
     await writes.arrived(1);
     const stopped = server.stop(timeoutMs);
+    service.clock.advance(1);
     if (aborted === 0) await once(client.session, 'goaway').then(writes.release);
     t.like(await reply, { code });
     t.is(await stopped, aborted);

@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { UNLIMITED } from '../../../src/base/overload/connection-limits.ts';
 import { OPEN } from '../../../src/base/security/security.ts';
 import { Tokens } from '../../../src/service/auth/tokens.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ALL, listOf, tokensOf } from '../../service/auth/access.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
@@ -150,7 +151,10 @@ test('revoking a token also affects connections that are already authenticated',
 
 test('the audit trail names a revoked token that is still in use on an open connection', async (t) => {
   const lines: string[] = [];
-  const tokens = new Tokens((_level, _event, fields) => lines.push(`${fields?.token}: ${fields?.reason}`));
+  const tokens = new Tokens(
+    (_level, _event, fields) => lines.push(`${fields?.token}: ${fields?.reason}`),
+    new FakeClock(),
+  );
   tokens.replace(listOf(ALL));
   const { expect } = await guarded(t, tokens);
   await expect([['AUTH shop', '+OK']]);

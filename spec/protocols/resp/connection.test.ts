@@ -2,8 +2,10 @@ import test, { type ExecutionContext } from 'ava';
 import { MAX_PIPELINED } from '../../../src/base/limits.ts';
 import { SEE_RECOVERY } from '../../../src/consensus/membership/results.ts';
 import { int64Add } from '../../../src/counter/ops/add.ts';
+import { MAX_BATCH_DELAY_MS } from '../../../src/protocols/resp/reply-queue.ts';
 import { uuidAt } from '../../../testbed/uuids.ts';
 import { type Call, delayedWrites, responding } from '../../app/node/test-service.ts';
+import { until } from '../../until.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
 test('pipelined commands get their replies in order, and identical increments are merged', async (t) => {
@@ -40,12 +42,14 @@ test('replies stay in order even if a later increment commits first', async (t) 
 });
 
 test('a reply is sent even if a later command is still in flight', async (t) => {
-  const { client } = await serveResp(t, {
+  const { client, service } = await serveResp(t, {
     intercept({ counter, proceed }) {
       if (counter === 'fast') proceed();
     },
   });
   client.write(command('INCR fast') + command('INCR stuck'));
+  await until(() => service.clock.pending.includes(MAX_BATCH_DELAY_MS));
+  service.clock.advance(MAX_BATCH_DELAY_MS);
   t.is(replies(await client.received('\r\n')), ':1');
 });
 

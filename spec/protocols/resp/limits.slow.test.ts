@@ -14,12 +14,13 @@ import { UNLIMITED } from '../../../src/base/overload/connection-limits.ts';
 import { OPEN } from '../../../src/base/security/security.ts';
 import { OPERATIONS_PER_SLICE } from '../../../src/protocols/resp/actions.ts';
 import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/executor.ts';
+import { STALL_MS } from '../../../src/protocols/resp/output.ts';
 import { WORK_PER_CONNECTION, WORK_PER_TURN } from '../../../src/protocols/resp/server.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
 import type { Intercept, TestService, TestServiceOptions } from '../../app/node/test-service.ts';
 import { plain } from '../../app/node/test-service.ts';
 import { rawClient } from '../../base/net/raw-client.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
+import { until } from '../../until.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const names = (count: number, prefix = 'k') => Array.from({ length: count }, (_, index) => prefix + index);
@@ -230,12 +231,14 @@ test('a client that writes a long pipeline and half-closes before reading gets e
 });
 
 test('beyond the output limit, the rest of a pipeline is rejected in order, and the connection stays open', async (t) => {
-  const { port, evictions, clientErrors } = await serveResp(t);
+  const { port, service, evictions, clientErrors } = await serveResp(t);
   const socket = await connectPaused(t, port);
   const count = Math.ceil((2.5 * MAX_OUTPUT_BYTES) / PAYLOAD.length);
-  await new Promise((resolve) =>
-    socket.write(`${`ECHO ${PAYLOAD}\nINCR a\n`.repeat(count)}MULTI\n`, resolve),
-  );
+  socket.write(`${`ECHO ${PAYLOAD}\nINCR a\n`.repeat(count)}MULTI\n`);
+  await until(() => {
+    if (service.clock.pending.includes(STALL_MS)) service.clock.advance(STALL_MS);
+    return socket.writableLength === 0;
+  });
   const lines = createInterface(socket.resume())[Symbol.asyncIterator]();
   const next = async () => `${(await lines.next()).value}`;
   let counted = 0;
@@ -333,15 +336,15 @@ for (const ending of ['reset', 'evicted'] as const)
       client.write([`AUTH ${token}`, 'EVAL return(7) 0', 'QUIT'].map(command).join(''));
       return replies(await client.closed());
     };
-    const until = (reply: RegExp) => eventually(`${reply}`, async () => reply.exec(await evaluate('shop')));
+    const untilReply = (reply: RegExp) => until(async () => reply.exec(await evaluate('shop')));
     const socket = await connectPaused(t, port);
     socket.write(['AUTH shop', `EVAL redis.call('incr',KEYS[1]) 1 shop/a ${PAYLOAD}`].map(command).join(''));
-    const commit = await eventually('the script has run', async () => commits[0] ?? null);
+    const commit = await until(() => commits[0]);
     t.is(await evaluate('shop'), '+OK :7 +OK');
     if (ending === 'reset') socket.resetAndDestroy();
     else socket.write(command(`ECHO ${PAYLOAD}`).repeat(5));
-    await until(/-NOREPLICAS .* closed connections/);
+    await untilReply(/-NOREPLICAS .* closed connections/);
     t.is(await evaluate('reader'), '+OK :7 +OK');
     commit();
-    await until(/:7/);
+    await untilReply(/:7/);
   });

@@ -1,4 +1,3 @@
-import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import * as fc from 'fast-check';
 import { MAX_PIPELINED, OPERATIONS_PER_BATCH } from '../../../src/base/limits.ts';
@@ -174,8 +173,6 @@ for (const [what, together, later] of [
 ] as const) {
   test(`a finished reply does not wait for ${what}`, async (t) => {
     const { client, reached } = await serveWithSlowKey(t);
-    mock.timers.enable({ apis: ['setTimeout'] });
-    t.teardown(() => mock.timers.reset());
     client.write(pipeline(['INCR fast', ...together]));
     await reached;
     client.write(pipeline(later));

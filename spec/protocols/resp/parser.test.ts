@@ -92,16 +92,19 @@ for (const [what, text] of Object.entries({
   });
 }
 
+/** More than the reader may hold. */
+const HUGE = 'a'.repeat(MAX_COMMAND_BYTES + 1_000_000);
+
 for (const [limit, text] of [
   [`a command may have at most ${MAX_ARGUMENTS} arguments`, encoded(Array(3 * MAX_ARGUMENTS).fill('a'))],
   [`a command may have at most ${MAX_ARGUMENTS} arguments`, `${'b '.repeat(MAX_ARGUMENTS + 1)}\n`],
-  [`an argument may have at most ${MAX_ARGUMENT_BYTES} bytes`, encoded(['SET', 'a'.repeat(2e7), 'NX'])],
+  [`an argument may have at most ${MAX_ARGUMENT_BYTES} bytes`, encoded(['SET', HUGE, 'NX'])],
   [
     `an argument may have at most ${MAX_ARGUMENT_BYTES} bytes`,
     `ECHO "${'a'.repeat(MAX_INLINE_BYTES - 9)}"\n`,
   ],
-  [`a command may have at most ${MAX_COMMAND_BYTES} bytes`, encoded(Array(400).fill('a'.repeat(60_000)))],
-  [`an inline command may have at most ${MAX_INLINE_BYTES} bytes`, `${'a'.repeat(2e7)}\n`],
+  [`a command may have at most ${MAX_COMMAND_BYTES} bytes`, encoded(Array(160).fill('a'.repeat(60_000)))],
+  [`an inline command may have at most ${MAX_INLINE_BYTES} bytes`, `${HUGE}\n`],
 ] as const) {
   test(`${JSON.stringify(text.slice(0, 10))} is skipped with bounded memory: ${limit}`, (t) => {
     const reader = new CommandReader();

@@ -6,10 +6,8 @@ import { rawClient } from '../../base/net/raw-client.ts';
 import { authority, identity, securityOf } from '../../base/security/credentials.ts';
 import { command, replies, serveResp } from './harness.ts';
 
-const own = await identity();
-
 test('the Redis port serves TLS clients, and sends an error to plaintext clients', async (t) => {
-  const { port, client } = await serveResp(t, {}, UNLIMITED, securityOf({ own }));
+  const { port, client } = await serveResp(t, {}, UNLIMITED, securityOf({ own: await identity() }));
   client.write(command('INCR a'));
   t.is(await client.closed(), '-ERR this port requires TLS\r\n');
 

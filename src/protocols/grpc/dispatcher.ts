@@ -1,5 +1,5 @@
 /**
- * Runs calls on @grpc/grpc-js, which handles deadlines and responses. Its API has no access to HTTP/2 streams or
+ * Runs calls on @grpc/grpc-js, which sends the responses. Its API has no access to HTTP/2 streams or
  * options, which our limits need, so this file, and no other, uses two of its private fields.
  */
 import type { Http2Server, ServerHttp2Session, ServerOptions } from 'node:http2';
@@ -13,6 +13,7 @@ import {
   type ServerInterceptingCallInterface,
   status,
 } from '@grpc/grpc-js';
+import type { Clock } from '../../base/clock.ts';
 import { MAX_GRPC_STREAMS, MAX_HEADER_BYTES } from '../../base/limits.ts';
 import type { GrpcCall, GrpcFailure } from './call.ts';
 
@@ -46,10 +47,11 @@ const HTTP2_OPTIONS: ServerOptions = {
   streamResetRate: MAX_GRPC_RESETS_PER_SECOND,
 };
 
-/** Longer ones can overflow in the library, and then expire at once. The node's own timeouts come first anyway. */
+/** Longer ones can overflow a timer, and then expire at once. The node's own timeouts come first anyway. */
 const MAX_TIMEOUT_MS = 99_999_999;
 
 const OK = { code: status.OK, details: '' };
+const EXPIRED = { code: status.DEADLINE_EXCEEDED, details: 'Deadline exceeded' };
 
 function unused(): void {}
 
@@ -69,8 +71,10 @@ export class Dispatcher {
   readonly #start: (stream: GrpcCall['stream'], headers: GrpcCall['headers']) => void;
   readonly #intercepted: ServerInterceptingCallInterface[] = [];
   readonly #methods: Methods;
+  readonly #clock: Clock;
 
-  constructor(methods: Methods) {
+  constructor(methods: Methods, clock: Clock) {
+    this.#clock = clock;
     this.#methods = methods;
     for (const { path, serialize } of methods.values())
       this.#server.register(path, unused, serialize, unused, 'unary');
@@ -100,13 +104,17 @@ export class Dispatcher {
       ':path': headers[':path'],
       'content-type': headers['content-type'],
     };
-    if (remainingMs < MAX_TIMEOUT_MS) used['grpc-timeout'] = `${Math.max(1, Math.ceil(remainingMs))}m`;
     this.#start(stream, used);
     const call = this.#intercepted.pop();
     // The library has rejected the content type.
     if (call === undefined) return 0;
     const method = this.#methods.get(headers[':path']) as Method;
+    const deadline =
+      remainingMs < MAX_TIMEOUT_MS
+        ? this.#clock.setTimeout(() => call.sendStatus(EXPIRED), Math.ceil(remainingMs)).unref()
+        : null;
     return method.serve(message, request, (failure, response) => {
+      this.#clock.clear(deadline);
       if (failure === null) call.sendMessage(response, unused);
       call.sendStatus(
         failure ? { ...failure, metadata: Metadata.fromHttp2Headers(failure.metadata ?? {}) } : OK,

@@ -27,7 +27,7 @@ export interface GrpcServerOptions
   readonly memoryLimit?: number;
 }
 
-const TIMEOUT_CHECK_INTERVAL_MS = 500;
+export const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
 export class GrpcServer {
   readonly #options: GrpcServerOptions;
@@ -51,7 +51,7 @@ export class GrpcServer {
     this.#scheduler = new Scheduler({ perConnection: 1, perTurn: GRPC_SHARES_PER_TURN }, clock);
     this.#timer = clock.setInterval(() => this.waited(TIMEOUT_CHECK_INTERVAL_MS), TIMEOUT_CHECK_INTERVAL_MS);
     this.#methods = new Map(createMethods(options).map((method) => [method.path, method]));
-    this.#dispatcher = new Dispatcher(this.#methods);
+    this.#dispatcher = new Dispatcher(this.#methods, clock);
     this.#authenticator = new Authenticator(access, 'grpc');
     this.#memory = new MemoryBudget(memoryLimit);
     this.#listener = new Listener({

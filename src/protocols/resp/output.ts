@@ -9,7 +9,7 @@ export const TOO_MANY_UNREAD = error(
 );
 const REJECTIONS_PER_WRITE = 512;
 /** A client that reads nothing for this long is probably still writing its pipeline, and would wait for us forever. */
-const STALL_MS = 1_000;
+export const STALL_MS = 1_000;
 
 /** A connection's output buffer. Replies go straight to the socket unless the client has fallen behind. */
 export class Output {

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 
 /** How long the replies to a batch wait for its last one. A write costs about as much as an increment. */
-const MAX_BATCH_DELAY_MS = 10;
+export const MAX_BATCH_DELAY_MS = 10;
 
 /** A command whose reply has not been written. */
 export interface Unanswered {

@@ -9,7 +9,7 @@ import { Metrics } from '../../../../src/service/statistics/metrics.ts';
 import { TestService } from '../../../app/node/test-service.ts';
 import { connectRaw } from '../../../base/net/raw-client.ts';
 import { TestCluster } from '../../../consensus/engine/test-cluster.ts';
-import { NO_PEERS, recordLog, replies } from '../harness.ts';
+import { NO_PEERS, recordLog, replies, stopAtOnce } from '../harness.ts';
 import { FakeWorker } from './fake-worker.ts';
 
 /** Either words that are separated by spaces, or the arguments themselves. */
@@ -43,7 +43,13 @@ export async function connectTo(t: ExecutionContext, port: number) {
   return { raw, send };
 }
 
-async function serveNode(cluster: TestCluster, node: string, access: Access, memoryLimit: number) {
+async function serveNode(
+  t: ExecutionContext,
+  cluster: TestCluster,
+  node: string,
+  access: Access,
+  memoryLimit: number,
+) {
   const service = new TestService({ cluster, node, ticksManually: true });
   const [metrics, { log, evictions }] = [new Metrics(), recordLog()];
   const server = createRespServer({
@@ -62,17 +68,18 @@ async function serveNode(cluster: TestCluster, node: string, access: Access, mem
     },
   });
   const { port } = await server.listen(0, '127.0.0.1');
-  const connect = async (t: ExecutionContext, token = 'ops') => {
+  t.teardown(() => stopAtOnce(server, service.clock));
+  const connect = async (token = 'ops') => {
     const client = await connectTo(t, port);
     t.is(await client.send(`AUTH ${token}`), '+OK');
     return client;
   };
-  return { server, metrics, evictions, connect };
+  return { metrics, evictions, connect };
 }
 
-export async function serveCluster(access: Access, memoryLimit: number) {
+export async function serveCluster(t: ExecutionContext, access: Access, memoryLimit: number) {
   const cluster = TestCluster.led();
   cluster.setTime(1_000_000);
-  const serve = (node: string) => serveNode(cluster, node, access, memoryLimit);
+  const serve = (node: string) => serveNode(t, cluster, node, access, memoryLimit);
   return { cluster, a: await serve('a'), b: await serve('b'), c: await serve('c') };
 }

@@ -1,18 +1,20 @@
-/** EVAL and SCRIPT from the socket to consensus. The tests share one cluster, because each node has to start Lua. */
-import test from 'ava';
+/** EVAL and SCRIPT from the socket to consensus. */
+import test, { type ExecutionContext } from 'ava';
 import { MAX_WAITING } from '../../../../src/base/limits.ts';
 import { scriptOf } from '../../../../src/protocols/resp/scripts/cache.ts';
 import type { Client } from '../../../../src/service/auth/access.ts';
-import { eventually } from '../../../../testbed/cluster/processes.ts';
 import { ALL, listOf, tokensOf } from '../../../service/auth/access.ts';
+import { until } from '../../../until.ts';
 import { replies } from '../harness.ts';
 import { writesOf } from '../in-process.ts';
 import { bytesOf, type Command, evalOn, serveCluster } from './cluster.ts';
 
 const TOKENS = { ...ALL, allowance: { add: ['*'], read: ['*'], newCounters: 1 } };
-const tokens = tokensOf(TOKENS);
-const { cluster, a, b, c } = await serveCluster(tokens, 4_000_000);
-test.after.always(() => Promise.all([a, b, c].map(({ server }) => server.stop(0))));
+
+async function setUp(t: ExecutionContext) {
+  const tokens = tokensOf(TOKENS);
+  return { tokens, ...(await serveCluster(t, tokens, 4_000_000)) };
+}
 
 /** Not atomic by itself, so a lost update shows in the total. */
 const ADD = "local n = (redis.call('GET', KEYS[1]) or 0) + 1 redis.call('SET', KEYS[1], n) return n";
@@ -20,16 +22,16 @@ const READ = "return tonumber(redis.call('GET', KEYS[1]))";
 const CALL = 'return redis.call(unpack(ARGV))';
 const SLOW_ADD = `for i = 1, 1e6 do end ${ADD}`;
 const NO_SCRIPT = '-NOSCRIPT No matching script. Please use EVAL.';
-const TIMED_OUT = / -\w+ the script (waited over|exceeded its time limit) [^;]+; nothing was changed/g;
 
 const numbersIn = (text: string) => text.split(' ').map((reply) => Number(reply.slice(1)));
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
 test('scripts on all nodes and plain increments of one key are atomic, and none starves', async (t) => {
+  const { a, b, c } = await setUp(t);
   const totals: number[] = [];
   let scriptsLeft = 6;
   const run = async (node: typeof a, command: Command, goesOn: (sent: number) => boolean) => {
-    const { send } = await node.connect(t);
+    const { send } = await node.connect();
     for (let sent = 0; goesOn(sent); sent += 2) totals.push(...numbersIn(await send(command, command)));
   };
   await Promise.all([
@@ -62,7 +64,8 @@ test('scripts on all nodes and plain increments of one key are atomic, and none 
 });
 
 test('a read-only script sees a write that its node has missed, and writes nothing', async (t) => {
-  const [writer, reader] = [await a.connect(t), await c.connect(t)];
+  const { cluster, a, c } = await setUp(t);
+  const [writer, reader] = [await a.connect(), await c.connect()];
   cluster.isLost = (_from, to) => to === 'c';
   await writer.send('SET fresh 7');
   cluster.isLost = () => false;
@@ -79,23 +82,17 @@ test('a read-only script sees a write that its node has missed, and writes nothi
 });
 
 test('a pipeline of commands and of new, cached, slow and undeclared scripts runs in order', async (t) => {
-  const { send } = await b.connect(t);
+  const { b } = await setUp(t);
+  const { send } = await b.connect();
   const undeclared = ['EVAL', CALL, '0', 'INCR', 'order'];
   const kinds = [evalOn('order', ADD), evalOn('order', SLOW_ADD), 'INCR order', undeclared];
   const pairs = kinds.flatMap((first) => kinds.flatMap((second) => [first, second]));
   const commands = [...pairs, evalOn('order', `${ADD} -- new`), evalOn('order', ADD)];
-  const text = await send(...commands);
-  // The slow thread has a low priority, so on a busy machine its scripts can time out. Those must leave no gap.
-  const total = commands.length - (text.match(TIMED_OUT)?.length ?? 0);
-  t.is(
-    text.replaceAll(TIMED_OUT, ''),
-    upTo(total)
-      .map((n) => `:${n}`)
-      .join(' '),
-  );
+  const total = commands.length;
+  t.deepEqual(numbersIn(await send(...commands)), upTo(total));
   t.true(b.metrics.scripts.rounds.slow > 0);
   // The first connection's scripts may still go to the slow thread.
-  const other = await b.connect(t);
+  const other = await b.connect();
   t.is(
     await other.send(evalOn('order', ADD), 'GET order', 'DEL order', evalOn('order', READ)),
     `:${total + 1} $2 ${total + 1} :1 $-1`,
@@ -103,6 +100,7 @@ test('a pipeline of commands and of new, cached, slow and undeclared scripts run
 });
 
 test("a transaction's scripts and commands on one key are atomic", async (t) => {
+  const { a, b, c } = await setUp(t);
   const transaction = [
     'MULTI',
     'INCR t',
@@ -113,13 +111,14 @@ test("a transaction's scripts and commands on one key are atomic", async (t) => 
     'EXEC',
   ];
   const all = await Promise.all(
-    [a, b, c].map(async (node) => (await node.connect(t)).send(...upTo(5).flatMap(() => transaction))),
+    [a, b, c].map(async (node) => (await node.connect()).send(...upTo(5).flatMap(() => transaction))),
   );
   for (const text of all) t.regex(text, /^(\+OK (\+QUEUED ){5}\*5 :1 :2 :\d+ :3 :0 ?){5}$/);
 });
 
 test('a script that fails in a transaction changes nothing, and the other commands run', async (t) => {
-  const { send } = await b.connect(t);
+  const { b } = await setUp(t);
+  const { send } = await b.connect();
   const failing = evalOn('f', "redis.call('INCRBY', KEYS[1], 100) error('no')");
   t.regex(
     await send(
@@ -142,7 +141,8 @@ test('a script that fails in a transaction changes nothing, and the other comman
 });
 
 test('overload while a script is queued aborts its transaction instead of splitting it', async (t) => {
-  const { raw, send } = await b.connect(t, 'shop');
+  const { tokens, b } = await setUp(t);
+  const { raw, send } = await b.connect('shop');
   const client = tokens.authenticate('shop', null) as Client;
   t.is(client.acquire(MAX_WAITING / 2), null);
   raw.write(bytesOf('MULTI', 'INCR shop/split', ['EVAL', CALL, '0', 'EXPIRE', 'shop/split', '60']));
@@ -152,7 +152,8 @@ test('overload while a script is queued aborts its transaction instead of splitt
 });
 
 test('a script that declares no key or several can use any one key', async (t) => {
-  const { send } = await c.connect(t);
+  const { c } = await setUp(t);
+  const { send } = await c.connect();
   t.is(await send(['EVAL', 'return #KEYS', '2', 'u', 'v']), ':2');
   t.is(await send(['EVAL', "return redis.call('INCR', KEYS[2])", '2', 'u', 'v']), ':1');
   t.regex(await send('MULTI', 'INCR v', ['EVAL', CALL, '0', 'INCR', 'v'], 'INCR v', 'EXEC'), /\*3 :2 :3 :4$/);
@@ -161,14 +162,16 @@ test('a script that declares no key or several can use any one key', async (t) =
 });
 
 test('EVAL_RO and EVALSHA_RO cannot write', async (t) => {
-  const { send } = await a.connect(t);
+  const { a } = await setUp(t);
+  const { send } = await a.connect();
   t.is(await send('SET ro 1', ['EVAL_RO', READ, '1', 'ro']), '+OK :1');
   for (const command of [['EVAL_RO', ADD, '1', 'ro'], `EVALSHA_RO ${scriptOf(ADD).sha} 1 ro`])
     t.regex(await send(command, 'GET ro'), /^-ERR Write commands are not allowed .* \$1 1$/);
 });
 
 test('a script sees a key expire, even if its own clock is behind', async (t) => {
-  const { send } = await b.connect(t);
+  const { cluster, b } = await setUp(t);
+  const { send } = await b.connect();
   const window =
     "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('PEXPIRE', KEYS[1], 500) end";
   const hit = evalOn('window', `${window} return {n, redis.call('PTTL', KEYS[1])}`);
@@ -180,36 +183,37 @@ test('a script sees a key expire, even if its own clock is behind', async (t) =>
   cluster.setTime(1_001_000);
   cluster.testNode('b').time = 1_000_900;
   t.is(await send(hit), '*2 :1 :500');
-  cluster.setTime(1_001_000);
 });
 
 test('a script does not see a key expire before the leader does', async (t) => {
-  const { send } = await b.connect(t);
+  const { cluster, b } = await setUp(t);
+  const { send } = await b.connect();
   await send('SET early 5 PX 100');
   cluster.testNode('b').time += 100;
   const { conflicts } = b.metrics.scripts;
   t.is(await send(evalOn('early', ADD), evalOn('early', READ)), ':6 :6');
   t.is(b.metrics.scripts.conflicts, conflicts + 1);
-  cluster.setTime(1_001_100);
 });
 
 test('scripts that were sent before a half-close still run and reply', async (t) => {
-  const { raw } = await a.connect(t);
+  const { a } = await setUp(t);
+  const { raw } = await a.connect();
   raw.write(bytesOf(evalOn('half', `${ADD} -- half`), evalOn('half', ADD), ['EVAL', 'return 3', '0']));
   raw.endWriting();
   t.regex(replies(await raw.closed()), / end :1 :2 :3$/);
 });
 
 test('an endless script fails at its time limit, and changes nothing', async (t) => {
-  const { send } = await b.connect(t);
+  const { b } = await setUp(t);
+  const { send } = await b.connect();
   const endless = evalOn('limit', "redis.call('INCR', KEYS[1]) while true do end");
-  const before = b.metrics.scripts.outcomes['time-limit'];
   t.regex(await send(endless, 'GET limit'), /^-ERR .* time limit .* \$-1$/);
-  t.is(b.metrics.scripts.outcomes['time-limit'], before + 1);
+  t.is(b.metrics.scripts.outcomes['time-limit'], 1);
 });
 
 test('SCRIPT replies like Redis', async (t) => {
-  const { send } = await a.connect(t);
+  const { a } = await setUp(t);
+  const { send } = await a.connect();
   const sha = 'e0e1f9fabfc9d4800c877a703b823ac0578ff8db';
   const exchanges: readonly (readonly [Command, string])[] = [
     ['SCRIPT FLUSH', '+OK'],
@@ -237,7 +241,8 @@ test('SCRIPT replies like Redis', async (t) => {
 });
 
 test('in a transaction, a loaded script can be called at once, and a flush waits for EXEC', async (t) => {
-  const { send } = await a.connect(t);
+  const { a } = await setUp(t);
+  const { send } = await a.connect();
   const { sha } = scriptOf('return 2');
   const [load, exists] = [['SCRIPT', 'LOAD', 'return 2'], `SCRIPT EXISTS ${sha}`];
   t.is(await send('MULTI', load, `EVALSHA ${sha} 0`, 'EXEC'), `+OK +QUEUED +QUEUED *2 $40 ${sha} :2`);
@@ -249,10 +254,11 @@ test('in a transaction, a loaded script can be called at once, and a flush waits
 });
 
 test("a token's permissions apply to each call of a script", async (t) => {
+  const { b } = await setUp(t);
   const [shop, reader, adder] = [
-    await b.connect(t, 'shop'),
-    await b.connect(t, 'reader'),
-    await b.connect(t, 'adder'),
+    await b.connect('shop'),
+    await b.connect('reader'),
+    await b.connect('adder'),
   ];
   const denied = /^-ERR ACL failure in script: /;
   t.is(await shop.send(evalOn('shop/a', ADD)), ':1');
@@ -265,10 +271,11 @@ test("a token's permissions apply to each call of a script", async (t) => {
 });
 
 test('SCRIPT FLUSH needs an admin, and a token without counters cannot use scripts', async (t) => {
+  const { b } = await setUp(t);
   const [shop, ops, monitor] = [
-    await b.connect(t, 'shop'),
-    await b.connect(t, 'ops'),
-    await b.connect(t, 'prometheus'),
+    await b.connect('shop'),
+    await b.connect('ops'),
+    await b.connect('prometheus'),
   ];
   t.is(
     await shop.send('SCRIPT FLUSH'),
@@ -280,12 +287,8 @@ test('SCRIPT FLUSH needs an admin, and a token without counters cannot use scrip
 });
 
 test('a token that loses a permission cannot use it for what it has queued', async (t) => {
-  t.teardown(() => tokens.replace(listOf(TOKENS)));
-  const [shop, ops, adder] = [
-    await b.connect(t, 'shop'),
-    await b.connect(t, 'ops'),
-    await b.connect(t, 'adder'),
-  ];
+  const { tokens, b } = await setUp(t);
+  const [shop, ops, adder] = [await b.connect('shop'), await b.connect('ops'), await b.connect('adder')];
   shop.raw.write(bytesOf('MULTI', evalOn('shop/b', ADD)));
   ops.raw.write(bytesOf('MULTI', 'SCRIPT FLUSH'));
   await Promise.all([shop, ops].map(({ raw }) => raw.received('+QUEUED')));
@@ -297,7 +300,8 @@ test('a token that loses a permission cannot use it for what it has queued', asy
 });
 
 test("scripts count toward a token's allowance of new counters only if they create one", async (t) => {
-  const { send } = await b.connect(t, 'allowance');
+  const { b } = await setUp(t);
+  const { send } = await b.connect('allowance');
   t.is(await send(evalOn('allowance/unused', READ), evalOn('allowance/1', ADD)), '$-1 :1');
   t.regex(
     await send(evalOn('allowance/2', ADD), 'GET allowance/2'),
@@ -309,7 +313,8 @@ test("scripts count toward a token's allowance of new counters only if they crea
 const BIG = "return string.rep('x', 500000)";
 
 test('the replies of scripts in an open transaction count toward the memory limit', async (t) => {
-  const { send } = await b.connect(t, 'shop');
+  const { b } = await setUp(t);
+  const { send } = await b.connect('shop');
   const replies = await send('MULTI', ...upTo(10).map(() => ['EVAL', BIG, '0']), 'EXEC');
   t.regex(replies, /-EXECABORT Transaction discarded because of a lack of memory\.$/);
   t.deepEqual(b.evictions, []);
@@ -320,7 +325,8 @@ for (const [where, source] of [
   ['an earlier reply', BIG],
 ] as const) {
   test(`big replies that wait for ${where} count toward the memory limit`, async (t) => {
-    const { raw, send } = await b.connect(t, 'shop');
+    const { cluster, b } = await setUp(t);
+    const { raw, send } = await b.connect('shop');
     await send(['SCRIPT', 'LOAD', source], ['SCRIPT', 'LOAD', READ]);
     const deliver = cluster.delay(() => true);
     raw.write(bytesOf(evalOn('shop/stuck', READ), ...upTo(10).map((at) => evalOn(`shop/big${at}`, source))));
@@ -331,13 +337,11 @@ for (const [where, source] of [
 }
 
 test('a script whose commit times out has an unknown outcome, and is not run again', async (t) => {
-  const { send } = await c.connect(t);
+  const { cluster, c } = await setUp(t);
+  const { send } = await c.connect();
   cluster.isLost = (_from, to, message) => to === 'c' && message.type !== 'heartbeat';
   const reply = send(evalOn('lost', ADD));
-  await eventually(
-    'the script is committed',
-    async () => cluster.testNode('a').core.peek('lost')?.exists || null,
-  );
+  await until(() => cluster.testNode('a').core.peek('lost')?.exists);
   cluster.tick(101);
   t.regex(await reply, /^-ERR .* may be applied once or not at all$/);
   cluster.isLost = () => false;
@@ -346,7 +350,8 @@ test('a script whose commit times out has an unknown outcome, and is not run aga
 });
 
 test('without a majority, only scripts that use no key succeed', async (t) => {
-  const { send } = await c.connect(t);
+  const { cluster, c } = await setUp(t);
+  const { send } = await c.connect();
   cluster.isolate('c');
   for (const source of [ADD, READ]) t.regex(await send(evalOn('hot', source)), /^-CLUSTERDOWN /);
   t.regex(await send('MULTI', evalOn('hot', ADD), 'GET hot', 'EXEC'), /QUEUED -CLUSTERDOWN /);

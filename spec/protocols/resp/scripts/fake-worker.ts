@@ -1,7 +1,7 @@
 /** Runs scripts in the test's own thread. A real one measures its limits in real time, which a busy machine can use up. */
 import { EventEmitter } from 'node:events';
 import type { Clock } from '../../../../src/base/clock.ts';
-import { FastBudget, SlowBudget } from '../../../../src/protocols/resp/scripts/budget.ts';
+import { type Budget, FastBudget, SlowBudget } from '../../../../src/protocols/resp/scripts/budget.ts';
 import { Executor } from '../../../../src/protocols/resp/scripts/executor.ts';
 import type { ThreadMessage } from '../../../../src/protocols/resp/scripts/messages.ts';
 import type { ThreadName } from '../../../../src/protocols/resp/scripts/round.ts';
@@ -9,10 +9,21 @@ import { ScriptScheduler } from '../../../../src/protocols/resp/scripts/schedule
 import type { ScriptWorker } from '../../../../src/protocols/resp/scripts/threads.ts';
 import { ENGINE } from '../../lua/engine.ts';
 
-/** The CPU time that passes between two checks of the slow thread's budget. It allows a script 20 million steps. */
-const CPU_MS_PER_CHECK = 5;
+/** The CPU time that passes between two checks of the slow thread's budget. It allows a script 5 million steps. */
+const CPU_MS_PER_CHECK = 20;
+
+/** The budget of the worker that is running. */
+let budget: Budget;
+const CURRENT_BUDGET: Budget = {
+  begin: (caller, scripts) => budget.begin(caller, scripts),
+  spend: (steps) => budget.spend(steps),
+  end: (exceededLimit) => budget.end(exceededLimit),
+};
+/** All workers share these, because starting Lua takes longer than most tests. A script leaves nothing behind in them. */
+const executors = new Map<ThreadName, Executor>();
 
 export class FakeWorker extends EventEmitter implements ScriptWorker {
+  readonly #budget: Budget;
   readonly #scheduler: ScriptScheduler;
   #isTerminated = false;
 
@@ -20,13 +31,18 @@ export class FakeWorker extends EventEmitter implements ScriptWorker {
     super();
     let checks = 0;
     const cpuTime = () => CPU_MS_PER_CHECK * checks++;
-    const budget = thread === 'fast' ? new FastBudget(monotonic) : new SlowBudget(monotonic, cpuTime);
-    this.#scheduler = new ScriptScheduler(new Executor(ENGINE, thread, budget), monotonic);
+    this.#budget = thread === 'fast' ? new FastBudget(monotonic) : new SlowBudget(monotonic, cpuTime);
+    const executor = executors.getOrInsertComputed(
+      thread,
+      () => new Executor(ENGINE, thread, CURRENT_BUDGET),
+    );
+    this.#scheduler = new ScriptScheduler(executor, monotonic);
   }
 
   postMessage(message: ThreadMessage): void {
     this.#scheduler.receive(structuredClone(message));
     setImmediate(() => {
+      budget = this.#budget;
       while (!this.#isTerminated && !this.#scheduler.isIdle)
         this.emit('message', structuredClone(this.#scheduler.runSlice()));
     });

@@ -3,9 +3,9 @@ import test, { type ExecutionContext } from 'ava';
 import { UNLIMITED } from '../../../../src/base/overload/connection-limits.ts';
 import { OPEN } from '../../../../src/base/security/security.ts';
 import { SCRIPT_THREAD_BYTES } from '../../../../src/protocols/resp/scripts/threads.ts';
-import { eventually } from '../../../../testbed/cluster/processes.ts';
 import type { Intercept } from '../../../app/node/test-service.ts';
 import { ALL, tokensOf } from '../../../service/auth/access.ts';
+import { until } from '../../../until.ts';
 import { serveResp } from '../harness.ts';
 import { bytesOf, connectTo, evalOn } from './cluster.ts';
 
@@ -28,17 +28,20 @@ async function serve(t: ExecutionContext, luaBytes: number, freeBytes = () => 0)
     await client.send(`AUTH ${token}`);
     return client;
   };
-  /** How many times a transaction can grow by 20 kB before it is aborted. */
-  const room = async () => {
-    for (let count = 0; ; count += 1) {
-      const { raw, send } = await connect();
-      raw.write(bytesOf('MULTI'));
-      for (let queued = 1; queued <= count + 1; queued += 1) {
-        raw.write(bytesOf(['SCRIPT', 'EXISTS', 'a'.repeat(9_670)]));
-        await raw.received((text) => text.split(/QUEUED|NOREPLICAS/).length > queued);
-      }
-      if ((await send('EXEC')).includes('-EXECABORT')) return count;
+  const fits = async (count: number) => {
+    const { raw, send } = await connect();
+    raw.write(bytesOf('MULTI'));
+    for (let queued = 1; queued <= count; queued += 1) {
+      raw.write(bytesOf(['SCRIPT', 'EXISTS', 'a'.repeat(9_670)]));
+      await raw.received((text) => text.split(/QUEUED|NOREPLICAS/).length > queued);
     }
+    return !(await send('EXEC')).includes('-EXECABORT');
+  };
+  /** How many times a transaction can grow by 20 kB before it is aborted. It bisects the range from 0 to 31. */
+  const room = async () => {
+    let count = 0;
+    for (const step of [16, 8, 4, 2, 1]) if (await fits(count + step)) count += step;
+    return count;
   };
   return { ...served, commits, connect, room };
 }
@@ -85,7 +88,7 @@ async function queueScripts({ connect, commits }: Awaited<ReturnType<typeof serv
   const sent: Promise<string>[] = [];
   for (let at = 0; at < count; at += 1) {
     sent.push((await connect()).send(evalOn(`shop/${at}`, "return redis.call('incr', KEYS[1])", PAYLOAD)));
-    await eventually('the script has run', async () => commits[at] ?? null);
+    await until(() => commits[at]);
   }
   return () => {
     for (const commit of commits.splice(0)) commit();

@@ -382,7 +382,14 @@ test("waiting scripts count toward their token's limit, and their rounds don't",
 
 test('the waiting scripts of all tokens together are limited', (t) => {
   const { submit, ended } = setUp();
-  for (let at = 0; at < MAX_WAITING; at += 1) submit('a', { client: tokenNamed('any') });
+  const perToken = 128;
+  for (let at = 0; at < MAX_WAITING; at += perToken)
+    submit(
+      Array(Math.min(perToken, MAX_WAITING - at))
+        .fill('a')
+        .join(' '),
+      { client: tokenNamed('any') },
+    );
   submit('last');
   t.deepEqual(ended, ['last unavailable']);
 });

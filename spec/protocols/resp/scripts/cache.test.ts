@@ -1,4 +1,4 @@
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { MalformedError } from '../../../../src/base/bytes.ts';
 import { MAX_ARGUMENT_BYTES } from '../../../../src/base/limits.ts';
 import type { ApplicationMessage } from '../../../../src/consensus/cluster/messages.ts';
@@ -45,11 +45,9 @@ test('every message is decoded as it was sent', (t) => {
   for (const message of messages) throughCodec(message, (decoded) => t.deepEqual(decoded, message));
 });
 
-/** Three caches whose messages arrive at once. Time stands still unless the test changes `clock`. */
-function cluster(t: ExecutionContext) {
-  const [{ now }, clock] = [performance, { now: 0 }];
-  performance.now = () => clock.now;
-  t.teardown(() => Object.assign(performance, { now }));
+/** Three caches whose messages arrive at once. Time stands still unless the test advances `clock`. */
+function cluster() {
+  const clock = new FakeClock();
   const [down, silent] = [new Set<string>(), new Set<string>()];
   const sent: (ScriptMessage & { readonly to: string })[] = [];
   const caches = new Map<string, ScriptCache>();
@@ -59,7 +57,7 @@ function cluster(t: ExecutionContext) {
       sent.push({ ...message, to });
       if (!silent.has(to)) throughCodec(message, (decoded) => caches.get(to)?.receive(self, decoded));
     };
-    const cache = new ScriptCache({ alive, send }, new ScriptMetrics(), new FakeClock());
+    const cache = new ScriptCache({ alive, send }, new ScriptMetrics(), clock);
     caches.set(self, cache);
     return cache;
   };
@@ -74,14 +72,14 @@ function* generated(count: number, length = 0) {
 
 for (const add of ['addEvaluated', 'addReferenced'] as const) {
   test(`${add} pushes a script to all reachable nodes, once`, async (t) => {
-    const { a, b, down, count, holders } = cluster(t);
+    const { a, b, down, count, holders } = cluster();
     down.add('c');
     for (const cache of [a, a, b]) await cache[add](MINE, 'app');
     t.deepEqual([holders(), b.get(MINE.sha), count('storeScript')], [['a', 'b'], MINE, 1]);
   });
 
   test(`${add} is bounded by count and by size`, (t) => {
-    const { a, b } = cluster(t);
+    const { a, b } = cluster();
     for (const script of generated(2 * CAPACITY)) void a[add](script, 'app');
     t.true(a.metrics.cached > CAPACITY * 0.9 && a.metrics.cached <= CAPACITY);
     t.is(a.metrics.evicted, 2 * CAPACITY - a.metrics.cached);
@@ -90,14 +88,14 @@ for (const add of ['addEvaluated', 'addReferenced'] as const) {
   });
 
   test(`${add} evicts the least recently used script`, (t) => {
-    const { a } = cluster(t);
+    const { a } = cluster();
     for (const script of generated(2 * CAPACITY)) for (const one of [MINE, script]) void a[add](one, 'app');
     t.is(a.get(scriptOf('return 0').sha), undefined);
     t.is(a.metrics.evicted, 2 * CAPACITY + 1 - a.metrics.cached);
   });
 
   test(`with ${add}, a token cannot evict a script of another, even one that it added first`, (t) => {
-    const { a } = cluster(t);
+    const { a } = cluster();
     for (const token of ['flood', 'app']) void a[add](MINE, token);
     for (const script of generated(2 * CAPACITY)) void a[add](script, 'flood');
     t.deepEqual(a.get(MINE.sha), MINE);
@@ -105,11 +103,11 @@ for (const add of ['addEvaluated', 'addReferenced'] as const) {
 }
 
 test('a flood of EVALs evicts no script that EVALSHA has used, on any node', (t) => {
-  const { a, b, clock, holders } = cluster(t);
+  const { a, b, clock, holders } = cluster();
   a.addEvaluated(MINE, 'app');
   void a.addReferenced(MINE, 'app');
   for (const script of generated(CAPACITY + 1)) {
-    clock.now += 1_000;
+    clock.advance(1_000);
     a.addEvaluated(script, 'app');
   }
   t.true(b.metrics.evicted > 0);
@@ -117,7 +115,7 @@ test('a flood of EVALs evicts no script that EVALSHA has used, on any node', (t)
 });
 
 test('pushes are limited per token and purpose, and a script is pushed when it is used again', (t) => {
-  const { a, count, clock, holders } = cluster(t);
+  const { a, count, clock, holders } = cluster();
   for (const script of generated(1_000)) a.addEvaluated(script, 'flood');
   t.is(count('storeScript'), 2 * SCRIPT_MESSAGES_PER_SECOND);
   for (const script of generated(100, 60_000)) void a.addReferenced(script, 'flood');
@@ -126,13 +124,13 @@ test('pushes are limited per token and purpose, and a script is pushed when it i
   t.deepEqual(holders(), ['a']);
   void a.addReferenced(scriptOf('return'), 'app');
   t.deepEqual(holders(scriptOf('return')), ['a', 'b', 'c']);
-  clock.now += 1_000;
+  clock.advance(1_000);
   void a.addReferenced(MINE, 'flood');
   t.deepEqual(holders(), ['a', 'b', 'c']);
 });
 
 test('concurrent misses share one request, which ends with the first node that has the script', async (t) => {
-  const { a, start, silent, count } = cluster(t);
+  const { a, start, silent, count } = cluster();
   await a.addReferenced(MINE, 'app');
   const c = start('c');
   silent.add('b');
@@ -141,7 +139,7 @@ test('concurrent misses share one request, which ends with the first node that h
 });
 
 test('random SHAs cause a limited number of messages, and do not affect other tokens', async (t) => {
-  const { a, start, count } = cluster(t);
+  const { a, start, count } = cluster();
   await a.addReferenced(MINE, 'app');
   const c = start('c');
   for (const { sha } of generated(1_000)) await c.fetch(sha, 'flood');
@@ -150,7 +148,7 @@ test('random SHAs cause a limited number of messages, and do not affect other to
 });
 
 test('a fetched script must have the requested SHA-1', async (t) => {
-  const { a, silent, sent } = cluster(t);
+  const { a, silent, sent } = cluster();
   silent.add('b');
   const fetching = a.fetch(MINE.sha, 'app');
   a.receive('b', { type: 'scriptReply', request: sent[0]?.request ?? 0, source: 'return 2' });
@@ -158,7 +156,7 @@ test('a fetched script must have the requested SHA-1', async (t) => {
 });
 
 test('a load waits for every reachable node', async (t) => {
-  const { a, silent, sent } = cluster(t);
+  const { a, silent, sent } = cluster();
   silent.add('b');
   const loading = a.addReferenced(MINE, 'app')?.then(() => 'loaded');
   t.is(await Promise.race([loading, new Promise((resolve) => setImmediate(resolve, 'waiting'))]), 'waiting');
@@ -167,18 +165,16 @@ test('a load waits for every reachable node', async (t) => {
 });
 
 test('a node that never replies only delays a load, a miss and a flush', async (t) => {
-  const { a, silent } = cluster(t);
+  const { a, silent, clock } = cluster();
   silent.add('b');
-  const [, found] = await Promise.all([
-    a.addReferenced(MINE, 'app'),
-    a.fetch('0'.repeat(40), 'app'),
-    a.flush(),
-  ]);
+  const all = Promise.all([a.addReferenced(MINE, 'app'), a.fetch('0'.repeat(40), 'app'), a.flush()]);
+  clock.advance(500);
+  const [, found] = await all;
   t.is(found, undefined);
 });
 
 test('a flush empties all reachable nodes, which can then load the script again', async (t) => {
-  const { a, b, c, holders } = cluster(t);
+  const { a, b, c, holders } = cluster();
   await a.addReferenced(MINE, 'app');
   a.addEvaluated(MINE, 'app');
   await b.flush();
@@ -188,7 +184,7 @@ test('a flush empties all reachable nodes, which can then load the script again'
 });
 
 test('a restarted node gets a limited number of recent scripts, including those of every token', (t) => {
-  const { a, start } = cluster(t);
+  const { a, start } = cluster();
   void a.addReferenced(MINE, 'app');
   for (const script of generated(1_000)) void a.addReferenced(script, 'flood');
   const c = start('c');
