@@ -23,8 +23,8 @@ export function roundTime(seconds: number): string {
 }
 
 /** The time elapsed since a Unix time in milliseconds, in its largest unit and at least one second. */
-export function ago(since: number): string {
-  const seconds = Math.max(1, (Date.now() - since) / 1_000);
+export function ago(since: number, now = Date.now()): string {
+  const seconds = Math.max(1, (now - since) / 1_000);
   if (seconds < 60) return `${Math.floor(seconds)} s`;
   if (seconds < 3_600) return `${Math.floor(seconds / 60)} min`;
   return seconds < 86_400 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} days`;

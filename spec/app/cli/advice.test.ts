@@ -1,8 +1,10 @@
 /** The errors of commands give advice for the command line, not for HTTP. */
+
 import test, { type ExecutionContext } from 'ava';
 import { forCommandLine } from '../../../src/app/cli/advice.ts';
-import { program } from '../../../src/app/cli/program.ts';
+import { createProgram } from '../../../src/app/cli/program.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { serve } from '../../protocols/http/harness.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
 
@@ -14,8 +16,13 @@ process.stdout.setMaxListeners(0);
 /** Returns a function that runs a command in this process, and checks its error. */
 async function start(t: ExecutionContext, options: Parameters<typeof serve>[1] = {}) {
   const { port } = await serve(t, options);
+  const clock = new FakeClock();
+  const program = createProgram().hook(
+    'preAction',
+    (_, command) => void command.setOptionValue('clock', clock),
+  );
   const run = (line: string) =>
-    program.parseAsync([...line.split(' '), '--node', `127.0.0.1:${port}`, '--timeout', '1m'], {
+    program.parseAsync([...line.split(' '), '--node', `127.0.0.1:${port}`], {
       from: 'user',
     });
   const fails = async (line: string, advice: RegExp) => {

@@ -4,12 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { makeCertificates } from '../../../src/app/cli/certificates.ts';
+import { FakeClock } from '../../fake-clock.ts';
 
 test('certs creates a CA and node certificates, adds more later, and renews them', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const dir = join(directory, 'certs');
-  const make = (nodes: readonly string[][], renew = false) => makeCertificates(nodes, { dir, renew });
+  const make = (nodes: readonly string[][], renew = false) =>
+    makeCertificates(nodes, { dir, renew, clock: new FakeClock() });
   const contents = async () =>
     Object.fromEntries(
       await Promise.all(

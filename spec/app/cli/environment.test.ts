@@ -61,7 +61,10 @@ test('every variable in our own tests, examples and deployment files passes', (t
   const files = globSync('{bench,deploy,examples,scripts,spec}/**/*.{ts,mjs,py,go,yaml,sh,service}', { cwd });
   const names = [...files, 'package.json', '.ci/run', 'src/app/cli/run.ts']
     // These try the mistakes.
-    .filter((file) => !/(?:environment|cli\/program|python-and-go|artifact|interfaces)\.test\.ts$/.test(file))
+    .filter(
+      (file) =>
+        !/(?:environment|cli\/program|python-and-go|artifact|interfaces)(\.\w+)?\.test\.ts$/.test(file),
+    )
     .flatMap((file) => readFileSync(join(cwd, file), 'utf8').match(/\bQUORATE_[A-Z_]*[A-Z]\b/g) ?? []);
   t.true(names.includes('QUORATE_SEED'));
   t.deepEqual(mistakes(Object.fromEntries(names.map((name) => [name, 'x']))), []);

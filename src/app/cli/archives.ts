@@ -47,21 +47,22 @@ export async function chooseCluster(
   archive: Archive,
   id: string | undefined,
   at: number,
+  now: number,
 ): Promise<ClusterBackups> {
   const all = await findClusters(archive, id);
-  refuseFuture(at, all);
+  refuseFuture(at, now, all);
   const [only] = all as [ClusterBackups];
   if (all.every(({ earliest }) => at < earliest))
     throw new Error(`it has no backup that old. The earliest is from ${formatTime(only.earliest)}`);
   if (all.length === 1) return only;
   const choices = [];
-  for (const cluster of all) choices.push(['', `--cluster ${cluster.id}`, ...(await choiceOf(cluster, at))]);
+  for (const cluster of all)
+    choices.push(['', `--cluster ${cluster.id}`, ...(await choiceOf(cluster, at, now))]);
   throw new Error(`it has backups of ${all.length} clusters. Choose one of them:\n${table(choices)}`);
 }
 
 /** A time in the future would select the latest backup, which has the very mistake that `--at` is meant to undo. */
-function refuseFuture(at: number, clusters: readonly ClusterBackups[]): void {
-  const now = Date.now();
+function refuseFuture(at: number, now: number, clusters: readonly ClusterBackups[]): void {
   // This machine's clock may be behind those of the nodes.
   const isReached = ({ chains }: ClusterBackups) => chains.some((chain) => at <= lastOf(chain).time);
   if (at === Infinity || at <= now || clusters.some(isReached)) return;
@@ -72,12 +73,12 @@ function refuseFuture(at: number, clusters: readonly ClusterBackups[]): void {
 }
 
 /** What `--cluster` would select. */
-async function choiceOf(cluster: ClusterBackups, at: number): Promise<string[]> {
+async function choiceOf(cluster: ClusterBackups, at: number, now: number): Promise<string[]> {
   if (at < cluster.earliest) return [`nothing before ${formatTime(cluster.earliest)}`, ''];
   const latest = await cluster.momentAt(at);
   const [{ time }, header] = [lastOf(latest), await cluster.headerOf(latest)];
   const size = header === null ? 'damaged' : `about ${plural(header.size, 'record')}`;
-  return [`${formatTime(time)}, ${ago(time)} ago`, size];
+  return [`${formatTime(time)}, ${ago(time, now)} ago`, size];
 }
 
 export interface BackupsOptions extends Pick<Moment, 'cluster'> {

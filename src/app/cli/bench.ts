@@ -2,9 +2,11 @@
  * `quorate bench`: a closed-loop benchmark of a running cluster. Clients on all nodes increment the counters in
  * rotation.
  */
+
 import { createHistogram } from 'node:perf_hooks';
 import * as z from 'zod';
 import { count, time } from '../../../dashboard/format.ts';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { forCommandLine } from './advice.ts';
 import { CommandFailure } from './exit.ts';
@@ -20,6 +22,7 @@ export interface BenchOptions {
   readonly clients: number;
   readonly counters: number;
   readonly json?: true;
+  readonly clock?: Clock;
 }
 
 const Report = z.object({
@@ -30,10 +33,10 @@ const Report = z.object({
 const WARMUP_SECONDS = 1;
 
 export async function bench(options: BenchOptions): Promise<void> {
-  const { seconds, clients, counters, json } = options;
+  const { seconds, clients, counters, json, clock = SYSTEM_CLOCK } = options;
   const names = Array.from({ length: counters }, (_, index) => `bench/${index}`);
-  const reachable = await failOver(options.node, reachableFrom);
-  const progress = new ProgressLine();
+  const reachable = await failOver(options.node, (node) => reachableFrom(node, clock), clock);
+  const progress = new ProgressLine(clock);
   progress.show(`Incrementing ${counters} counters for ${seconds + WARMUP_SECONDS} seconds`);
   const connected = await Promise.all(
     Array.from({ length: clients }, (_, index) =>
@@ -44,7 +47,12 @@ export async function bench(options: BenchOptions): Promise<void> {
   try {
     const before = await sumOf(connected, names);
     hasStarted = true;
-    const { counted, operations, elapsed, median, p99 } = await generateLoad(connected, names, seconds);
+    const { counted, operations, elapsed, median, p99 } = await generateLoad(
+      connected,
+      names,
+      seconds,
+      clock,
+    );
     const added = (await sumOf(connected, names)) - before;
     progress.end();
     if (json) console.log(JSON.stringify({ increments: operations, seconds: elapsed, median, p99 }));
@@ -69,24 +77,29 @@ export async function bench(options: BenchOptions): Promise<void> {
   }
 }
 
-async function reachableFrom(node: Target): Promise<Targets> {
-  const { nodes } = Report.parse(JSON.parse((await requestOk(node, '/config')).body));
+async function reachableFrom(node: Target, clock: Clock): Promise<Targets> {
+  const { nodes } = Report.parse(JSON.parse((await requestOk(node, '/config', { clock })).body));
   const reachable = nodes.filter(({ unreachableSince }) => unreachableSince === undefined);
   if (reachable.length === 0) throw new Error(`${node} does not belong to a cluster yet`);
   return reachable.map(({ address }) => peerOf(node, address));
 }
 
 /** Each client sends one increment at a time. `counted` includes the warm-up; `elapsed`, `median` and `p99` are in seconds. */
-async function generateLoad(clients: readonly LoadClient[], names: readonly string[], seconds: number) {
+async function generateLoad(
+  clients: readonly LoadClient[],
+  names: readonly string[],
+  seconds: number,
+  clock: Clock,
+) {
   const nanoseconds = createHistogram();
-  const start = performance.now() + WARMUP_SECONDS * 1_000;
+  const start = clock.monotonic() + WARMUP_SECONDS * 1_000;
   let end = start + seconds * 1_000;
   let counted = 0;
   const loops = clients.map(async (client, first) => {
-    for (let next = first, now = performance.now(); now < end; next += 1) {
+    for (let next = first, now = clock.monotonic(); now < end; next += 1) {
       const sentAt = now;
       await bodyOf(client.post(pathOf(names[next % names.length] ?? ''), '1'));
-      now = performance.now();
+      now = clock.monotonic();
       counted += 1;
       if (now >= start) nanoseconds.record(Math.ceil((now - sentAt) * 1e6) || 1);
     }
@@ -99,7 +112,7 @@ async function generateLoad(clients: readonly LoadClient[], names: readonly stri
   return {
     counted,
     operations: nanoseconds.count,
-    elapsed: (performance.now() - start) / 1_000,
+    elapsed: (clock.monotonic() - start) / 1_000,
     median: nanoseconds.percentile(50) / 1e9,
     p99: nanoseconds.percentile(99) / 1e9,
   };

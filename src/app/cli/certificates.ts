@@ -13,6 +13,7 @@ import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import * as x509 from '@peculiar/x509';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import { type Address, canonicalHost, nodeEndpoint } from '../../consensus/index.ts';
 
 /** A certificate and its private key, both PEM-encoded. */
@@ -32,11 +33,11 @@ export function newKey(): string {
   return privateKey.export({ format: 'pem', type: 'pkcs8' }).toString();
 }
 
-export async function newAuthority(days: number): Promise<KeyPair> {
+export async function newAuthority(days: number, now = SYSTEM_CLOCK.wall()): Promise<KeyPair> {
   const key = newKey();
   // The random suffix distinguishes this CA from those of other clusters that a browser may also trust.
   const name = `Quorate cluster ${randomBytes(4).toString('hex')}`;
-  const certificate = await issue(key, name, null, days, [
+  const certificate = await issue(key, name, null, days, now, [
     new x509.BasicConstraintsExtension(true, 0, true),
     new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
   ]);
@@ -44,8 +45,14 @@ export async function newAuthority(days: number): Promise<KeyPair> {
 }
 
 /** Issues a node certificate for `key` that is valid for `hosts` (DNS names and IP addresses). Returns PEM. */
-export function certify(key: string, hosts: readonly string[], ca: KeyPair, days: number): Promise<string> {
-  return issue(key, hosts[0] ?? '', ca, days, [
+export function certify(
+  key: string,
+  hosts: readonly string[],
+  ca: KeyPair,
+  days: number,
+  now = SYSTEM_CLOCK.wall(),
+): Promise<string> {
+  return issue(key, hosts[0] ?? '', ca, days, now, [
     new x509.SubjectAlternativeNameExtension(
       hosts.map((value) => ({ type: isIP(value) ? 'ip' : 'dns', value })),
     ),
@@ -61,6 +68,7 @@ async function issue(
   name: string,
   ca: KeyPair | null,
   days: number,
+  now: number,
   extensions: readonly x509.Extension[],
 ): Promise<string> {
   const subject = new x509.Name([{ CN: [name.slice(0, MAX_COMMON_NAME_LENGTH)] }]);
@@ -69,8 +77,8 @@ async function issue(
   const certificate = await x509.X509CertificateGenerator.create({
     subject,
     issuer: issuer?.subjectName ?? subject,
-    notBefore: new Date(Date.now() - BACKDATE_MS),
-    notAfter: new Date(Date.now() + days * DAY_MS),
+    notBefore: new Date(now - BACKDATE_MS),
+    notAfter: new Date(now + days * DAY_MS),
     publicKey,
     signingKey: createPrivateKey(ca?.key ?? key).toCryptoKey(ECDSA, false, ['sign']),
     signingAlgorithm: ECDSA,
@@ -88,6 +96,7 @@ export interface CertsOptions {
   /** Reissues certificates for existing keys. */
   readonly renew: boolean;
   readonly json?: true;
+  readonly clock?: Clock;
 }
 
 /** 20 years, because rotating the CA means updating every node and every client. */
@@ -100,7 +109,7 @@ const LOOPBACK_HOSTS = ['localhost', '127.0.0.1', '::1'];
 /** Each entry of `nodes` lists the addresses of one node. The first address determines the file names. */
 export async function makeCertificates(
   nodes: readonly (readonly Address[])[],
-  { dir, renew, json }: CertsOptions,
+  { dir, renew, json, clock = SYSTEM_CLOCK }: CertsOptions,
 ): Promise<void> {
   // Nodes on the same host share their files, because a certificate doesn't include a port.
   const machines = Map.groupBy(nodes, ([first = '']) => nodeEndpoint(first).host);
@@ -115,12 +124,12 @@ export async function makeCertificates(
     const advice = `quorate certs ${renew ? '' : '--renew '}${addresses.join(',')}`;
     throw new Error(`${key} ${renew ? 'does not exist' : 'already exists'}. Run: ${advice}`);
   }
-  const ca = await loadOrCreateCa(dir, json ? console.error : console.log);
+  const ca = await loadOrCreateCa(dir, clock.wall(), json ? console.error : console.log);
   for (const { address, hosts, certificate, key } of wanted) {
     if (!renew) await writeFile(key, newKey(), { flag: 'wx', mode: 0o600 });
     const previous = await readFile(certificate, 'utf8').then(hostsOf, () => []);
     const names = [...new Set([...hosts, ...previous, ...LOOPBACK_HOSTS])];
-    const issued = await certify(await readFile(key, 'utf8'), names, ca, NODE_DAYS);
+    const issued = await certify(await readFile(key, 'utf8'), names, ca, NODE_DAYS, clock.wall());
     // Replace the file atomically, because a running node can reload it at any time.
     await writeFile(`${certificate}.new`, issued);
     await rename(`${certificate}.new`, certificate);
@@ -130,10 +139,10 @@ export async function makeCertificates(
   }
 }
 
-async function loadOrCreateCa(dir: string, print: (line: string) => void): Promise<KeyPair> {
+async function loadOrCreateCa(dir: string, now: number, print: (line: string) => void): Promise<KeyPair> {
   const [certificate, key] = [join(dir, 'ca.pem'), join(dir, 'ca-key.pem')];
   if (!existsSync(certificate) && !existsSync(key)) {
-    const issued = await newAuthority(CA_DAYS);
+    const issued = await newAuthority(CA_DAYS, now);
     await mkdir(dir, { recursive: true, mode: 0o700 });
     await writeFile(key, issued.key, { flag: 'wx', mode: 0o600 });
     await writeFile(certificate, issued.certificate, { flag: 'wx' });

@@ -14,6 +14,7 @@ import {
 } from '../../../clients/js/src/quorate.ts';
 import { escapeName } from '../../../dashboard/format.ts';
 import { lacksPolicy } from '../../../dashboard/health.ts';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import type { ErrorCode } from '../../base/error-codes.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { quote } from '../../base/observe/quote.ts';
@@ -30,6 +31,7 @@ export interface RequestOptions {
   /** Time limit in milliseconds, including retries. */
   readonly timeout: number;
   readonly json?: true;
+  readonly clock?: Clock;
 }
 
 export interface WriteOptions extends RequestOptions {
@@ -206,12 +208,12 @@ const OUTAGES = ['unavailable', 'not-configured', 'no-response', 'bad-response',
 
 /** The client reports only its last attempt, and a read without a majority times out before the node explains why. */
 export async function diagnose(
-  { node: nodes, timeout }: RequestOptions,
+  { node: nodes, timeout, clock = SYSTEM_CLOCK }: RequestOptions,
   code: string,
 ): Promise<{ report: string; hint: string | undefined }> {
   if (!OUTAGES.includes(code)) return { report: '', hint: HINTS[code] };
   const probeMs = Math.min(NODE_TIMEOUT_MS, Math.max(MIN_PROBE_MS, timeout));
-  const probes = await Promise.all(nodes.map((node) => probe(node, AbortSignal.timeout(probeMs))));
+  const probes = await Promise.all(nodes.map((node) => probe(node, clock.timeout(probeMs), clock)));
   const reports = probes.map(({ node, state, reason }) => {
     if (state === 'ready') return '';
     if (nodes.length > 1) return `\n  ${describe([node, reason])}`;
@@ -242,27 +244,33 @@ async function failureOf(error: unknown, options: RequestOptions): Promise<Comma
 export type Print = (text: string, content: object) => void;
 
 export async function withClient(
-  { node, timeout, json }: RequestOptions,
+  { node, timeout, json, clock = SYSTEM_CLOCK }: RequestOptions,
   use: (quorate: Quorate, print: Print) => Promise<void>,
 ): Promise<void> {
   process.stdout.on('error', exitOnOutputError);
-  const progress = new ProgressLine();
-  const timer = setTimeout(() => progress.show(`Waiting for ${node.join(', ')}`), SHOW_WAITING_AFTER_MS);
+  const progress = new ProgressLine(clock);
+  const timer = clock.setTimeout(
+    () => progress.show(`Waiting for ${node.join(', ')}`),
+    SHOW_WAITING_AFTER_MS,
+  );
   const clearProgress = () => {
-    clearTimeout(timer);
+    clock.clear(timer);
     progress.end();
   };
   const nodes = node.map((one) => urlOf(one));
   // A hung node must not use up a short --timeout.
   const attemptTimeout = Math.min(NODE_TIMEOUT_MS, Math.ceil(timeout / nodes.length));
   try {
-    await use(new Quorate({ fetch: fetchNode, nodes, timeout, attemptTimeout, token }), (text, content) => {
-      clearProgress();
-      // `console.log` would swallow write errors, such as a full disk.
-      process.stdout.write(`${json ? JSON.stringify(content, jsonReplacer) : text}\n`);
-    });
+    await use(
+      new Quorate({ fetch: fetchNode, nodes, timeout, attemptTimeout, token }, clock),
+      (text, content) => {
+        clearProgress();
+        // `console.log` would swallow write errors, such as a full disk.
+        process.stdout.write(`${json ? JSON.stringify(content, jsonReplacer) : text}\n`);
+      },
+    );
   } catch (error) {
-    throw await failureOf(error, { node, timeout });
+    throw await failureOf(error, { node, timeout, clock });
   } finally {
     clearProgress();
   }

@@ -2,9 +2,8 @@
  * Runs the commands that talk to one node at a time, such as those that stream or administer. The npm client decides whose turn it
  * is, and how long it gets. This adds what only a command needs: it avoids empty nodes, and tells the user why it skips one.
  */
-import { setTimeout as pause } from 'node:timers/promises';
 import { Nodes } from '../../../clients/js/src/nodes.ts';
-import { SYSTEM_CLOCK } from '../../base/clock.ts';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import { loopbackHint } from './advice.ts';
 import {
   fetchNode,
@@ -35,9 +34,9 @@ export interface NodeProbe {
 }
 
 /** Never rejects. */
-export async function probe(node: Target, signal?: AbortSignal): Promise<NodeProbe> {
+export async function probe(node: Target, signal?: AbortSignal, clock = SYSTEM_CLOCK): Promise<NodeProbe> {
   try {
-    const response = await requestNode(node, '/readyz', { signal });
+    const response = await requestNode(node, '/readyz', { signal, clock });
     const { status, code } = response;
     const reason = reasonIn(response) || `it returned ${status}`;
     if (code === 'not-configured') return { node, state: 'unconfigured', reason: 'it is not configured yet' };
@@ -52,9 +51,9 @@ export async function probe(node: Target, signal?: AbortSignal): Promise<NodePro
 }
 
 /** The npm client's view of `targets`. */
-export function nodesOf(targets: Targets): Nodes {
+export function nodesOf(targets: Targets, clock = SYSTEM_CLOCK): Nodes {
   return new Nodes(
-    SYSTEM_CLOCK,
+    clock,
     targets.map((one) => urlOf(one)),
     NODE_TIMEOUT_MS,
     fetchNode,
@@ -63,12 +62,16 @@ export function nodesOf(targets: Targets): Nodes {
 }
 
 /** Probes `targets` until one is ready, or in a second round, until one is a member. `probes` gets the latest result of each. */
-async function findMember(targets: Targets, probes: Map<Target, NodeProbe>): Promise<Target | undefined> {
-  const nodes = nodesOf(targets);
+async function findMember(
+  targets: Targets,
+  probes: Map<Target, NodeProbe>,
+  clock: Clock,
+): Promise<Target | undefined> {
+  const nodes = nodesOf(targets, clock);
   let turns = 0;
   for await (const { node, timeoutMs } of nodes.attempts('', Infinity, { keepsOrder: true })) {
     const target = targets.find((one) => new URL(urlOf(one)).href === new URL(node.url).href) as Target;
-    const found = await probe(target, AbortSignal.timeout(timeoutMs));
+    const found = await probe(target, clock.timeout(timeoutMs), clock);
     probes.set(target, found);
     const isMember = found.state === 'not ready';
     turns += 1;
@@ -83,13 +86,13 @@ async function findMember(targets: Targets, probes: Map<Target, NodeProbe>): Pro
 type NodeCall<T> = (node: Target, signal?: AbortSignal) => Promise<T>;
 
 /** A snapshot can take long to start, so silence alone doesn't show that a node is hung. */
-async function whileAlive<T>(node: Target, attempt: NodeCall<T>): Promise<T> {
+async function whileAlive<T>(node: Target, attempt: NodeCall<T>, clock: Clock): Promise<T> {
   const [finished, hung] = [new AbortController(), new AbortController()];
   const { signal } = finished;
   const monitor = async () => {
     for (;;) {
-      await pause(LIVENESS_INTERVAL_MS, null, { signal });
-      await requestNode(node, '/livez', { signal });
+      await clock.pause(LIVENESS_INTERVAL_MS, { signal });
+      await requestNode(node, '/livez', { signal, clock });
     }
   };
   // A node that is shutting down refuses new connections, but may still finish the request.
@@ -99,12 +102,14 @@ async function whileAlive<T>(node: Target, attempt: NodeCall<T>): Promise<T> {
 
 export class Failover {
   readonly #nodes: Targets;
+  readonly #clock: Clock;
   /** The node that served the last request, which gets the next one without a probe. */
   #current: Target | undefined;
   /** The nodes whose failure has been printed. */
   readonly #reported = new Set<Target>();
 
-  constructor(nodes: Targets) {
+  constructor(nodes: Targets, clock = SYSTEM_CLOCK) {
+    this.#clock = clock;
     this.#nodes = nodes;
   }
 
@@ -120,7 +125,7 @@ export class Failover {
       const node = this.#current ?? (await this.#choose(failures));
       this.#current = node;
       try {
-        return await whileAlive(node, attempt);
+        return await whileAlive(node, attempt, this.#clock);
       } catch (error) {
         if (!isTransient(error)) throw error;
         failures.set(node, error.message);
@@ -137,7 +142,7 @@ export class Failover {
   /** `failures` has the reason for each node that was already tried. */
   async #choose(failures: ReadonlyMap<Target, string>): Promise<Target> {
     const [left, latest] = [this.#nodes.filter((node) => !failures.has(node)), new Map<Target, NodeProbe>()];
-    const member = left.length === 0 ? undefined : await findMember(left, latest);
+    const member = left.length === 0 ? undefined : await findMember(left, latest, this.#clock);
     const probes = [...latest.values()];
     const first = (state: NodeProbe['state']) => probes.find((one) => one.state === state)?.node;
     // An empty node would report that there is no cluster, so it never stands in for one that may be a member.
@@ -170,6 +175,6 @@ export function describe([node, reason]: readonly [Target, string]): string {
 }
 
 /** `Failover.run` for a command that makes one attempt. */
-export function failOver<T>(nodes: Targets, attempt: NodeCall<T>): Promise<T> {
-  return new Failover(nodes).run(attempt);
+export function failOver<T>(nodes: Targets, attempt: NodeCall<T>, clock = SYSTEM_CLOCK): Promise<T> {
+  return new Failover(nodes, clock).run(attempt);
 }

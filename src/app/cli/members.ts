@@ -1,8 +1,8 @@
 /** `quorate members`: lists the nodes of a cluster and changes its membership. */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import table from 'text-table';
 import * as z from 'zod';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import { type Address, majority, parseNode } from '../../consensus/index.ts';
 import { loopbackHint, RESTORE_ADVICE } from './advice.ts';
 import { CommandFailure } from './exit.ts';
@@ -28,6 +28,7 @@ export interface MembersFlags {
   readonly json?: true;
   /** Confirms a change that keeps less than a majority of the current nodes. */
   readonly force?: true;
+  readonly clock?: Clock;
 }
 
 const member = { address: z.string(), id: z.string() };
@@ -53,12 +54,14 @@ const CONNECT_WAIT_MS = 10_000;
 const SHORT_ID = 8;
 
 export async function showMembers(options: MembersFlags): Promise<void> {
-  await failOver(options.node, async (node) => {
-    const report = await clusterAt(node, options.node);
+  const { clock = SYSTEM_CLOCK } = options;
+  const show = async (node: Target) => {
+    const report = await clusterAt(node, options.node, clock);
     // The table would advise creating a cluster. Scripts need the JSON to find out whether there is one.
-    if (report.epoch === 0 && !options.json) await expectUnclaimed([node]);
+    if (report.epoch === 0 && !options.json) await expectUnclaimed([node], [], clock);
     print(report, node, options);
-  });
+  };
+  await failOver(options.node, show, clock);
 }
 
 export function addMembers(addresses: readonly Address[], options: MembersFlags): Promise<void> {
@@ -101,22 +104,28 @@ export async function replaceMember(
     if (isDown && after.epoch === before.epoch)
       throw new Error(`${next} is not responding, so it was not replaced. Start a node there first.`);
   };
-  return failOverInCluster(options.node, async (node) => {
-    const member = await rejecterOf(node);
-    await changeAt(member === null ? node : peerOf(node, member), options, plan, verify);
+  return failOverInCluster(options, async (node, clock) => {
+    const member = await rejecterOf(node, clock);
+    await changeAt(member === null ? node : peerOf(node, member), clock, options, plan, verify);
   });
 }
 
 /** A node that lost its data doesn't know its cluster, but it knows which member rejected it. */
-async function rejecterOf(node: Target, signal?: AbortSignal): Promise<Address | null> {
-  const { rejectedBy } = jsonOf(await requestNode(node, '/readyz', { accept: 'application/json', signal }));
+async function rejecterOf(node: Target, clock: Clock, signal?: AbortSignal): Promise<Address | null> {
+  const { rejectedBy } = jsonOf(
+    await requestNode(node, '/readyz', { accept: 'application/json', signal, clock }),
+  );
   return typeof rejectedBy === 'string' ? rejectedBy : null;
 }
 
 /** In a new cluster of `actors`, a node that lost its data would serve a second database to its old cluster's clients. */
-export async function expectUnclaimed(nodes: Targets, actors: readonly Address[] = []): Promise<void> {
+export async function expectUnclaimed(
+  nodes: Targets,
+  actors: readonly Address[] = [],
+  clock = SYSTEM_CLOCK,
+): Promise<void> {
   const check = async (node: Target) => {
-    const member = await rejecterOf(node, AbortSignal.timeout(COMPARE_MS)).catch(() => null);
+    const member = await rejecterOf(node, clock, clock.timeout(COMPARE_MS)).catch(() => null);
     if (member === null || actors.includes(member)) return;
     throw new Error(
       `${node} was rejected by ${member}, whose cluster lists it as a member. If it has lost its data, run: ` +
@@ -195,8 +204,8 @@ function expectMember({ actors, leavers }: MembersResponse, address: Address): v
   throw new Error(`${address} is not a member of this cluster. Members: ${actors.join(', ')}.`);
 }
 
-async function reportOf(node: Target, signal?: AbortSignal): Promise<MembersResponse> {
-  const { body } = await requestOk(node, '/config', { signal });
+async function reportOf(node: Target, clock: Clock, signal?: AbortSignal): Promise<MembersResponse> {
+  const { body } = await requestOk(node, '/config', { signal, clock });
   return MembersResponse.parse(JSON.parse(body));
 }
 
@@ -211,11 +220,11 @@ interface ClusterView {
 }
 
 /** Null unless the node has a configuration. */
-async function viewOf(node: Target): Promise<ClusterView | null> {
-  const signal = AbortSignal.timeout(COMPARE_MS);
-  const { state } = await probe(node, signal);
+async function viewOf(node: Target, clock: Clock): Promise<ClusterView | null> {
+  const signal = clock.timeout(COMPARE_MS);
+  const { state } = await probe(node, signal, clock);
   if (state !== 'ready' && state !== 'not ready') return null;
-  const { epoch, nodes, leavers } = await reportOf(node, signal);
+  const { epoch, nodes, leavers } = await reportOf(node, clock, signal);
   return epoch === 0 ? null : { node, isReady: state === 'ready', epoch, members: [...nodes, ...leavers] };
 }
 
@@ -237,18 +246,20 @@ function agreesWith(one: ClusterView, other: ClusterView): boolean {
 /** Keeps a command from using the nodes of different clusters. */
 export class OneCluster {
   readonly #listed: Targets;
+  readonly #clock: Clock;
   readonly #views = new Map<Target, ClusterView>();
   #current: Target | undefined;
 
-  constructor(listed: Targets) {
+  constructor(listed: Targets, clock = SYSTEM_CLOCK) {
     this.#listed = listed;
+    this.#clock = clock;
   }
 
   /** Call before each attempt. It compares all nodes at first, and `node` again after a failover, because it may have been down. */
   async expect(node: Target): Promise<void> {
     if (this.#listed.length === 1 || node === this.#current) return;
     const asked = this.#current === undefined ? this.#listed : [node];
-    for (const view of await Promise.all(asked.map((one) => viewOf(one).catch(() => null)))) {
+    for (const view of await Promise.all(asked.map((one) => viewOf(one, this.#clock).catch(() => null)))) {
       if (view === null) continue;
       const foreign = this.#views.values().find((known) => areForeign(known, view));
       if (foreign !== undefined)
@@ -262,10 +273,10 @@ export class OneCluster {
 }
 
 /** Like `reportOf`, but reports that there is no cluster, which lets `members add` create one, only if all `listed` nodes agree. */
-async function clusterAt(node: Target, listed: Targets): Promise<MembersResponse> {
-  const report = await reportOf(node);
+async function clusterAt(node: Target, listed: Targets, clock: Clock): Promise<MembersResponse> {
+  const report = await reportOf(node, clock);
   if (report.epoch > 0 || listed.length === 1) return report;
-  const probes = await Promise.all(listed.map((one) => probe(one)));
+  const probes = await Promise.all(listed.map((one) => probe(one, undefined, clock)));
   if (probes.every(({ state }) => state === 'unconfigured')) return report;
   throw new UnavailableError(`${node} is not a member, but a cluster may exist`);
 }
@@ -281,51 +292,55 @@ export async function hasAllCounters(node: Target): Promise<boolean> {
 const STALLED_MS = 30_000;
 
 /** Returns a function that takes each new report, and tells whether the transfer has made no progress for STALLED_MS. */
-function stallDetector(): (report: MembersResponse) => boolean {
-  let [shares, since] = ['', performance.now()];
+function stallDetector(clock: Clock): (report: MembersResponse) => boolean {
+  let [shares, since] = ['', clock.monotonic()];
   return (report) => {
-    const [latest, now] = [transferProgress(report).join(), performance.now()];
+    const [latest, now] = [transferProgress(report).join(), clock.monotonic()];
     if (latest !== shares) [shares, since] = [latest, now];
     return now - since >= STALLED_MS;
   };
 }
 
 /** Waits for a state transfer to finish. Returns false if none is running, it stalls, or the node doesn't respond. */
-export async function waitForTransfer(node: Target): Promise<boolean> {
-  const hasStalled = stallDetector();
+export async function waitForTransfer(node: Target, clock = SYSTEM_CLOCK): Promise<boolean> {
+  const hasStalled = stallDetector(clock);
   for (let hasWaited = false; ; hasWaited = true) {
-    const report = await reportOf(node).catch(() => null);
+    const report = await reportOf(node, clock).catch(() => null);
     if (report === null) return false;
     if (transferProgress(report).every((share) => share >= 1)) return hasWaited;
     if (hasStalled(report)) return false;
     if (!hasWaited) console.error('Waiting: counters are still being transferred after a membership change');
-    await pause(POLL_MS);
+    await clock.pause(POLL_MS);
   }
 }
 
 function change(options: MembersFlags, plan: (report: MembersResponse) => Change): Promise<void> {
-  return failOverInCluster(options.node, (node) => changeAt(node, options, plan));
+  return failOverInCluster(options, (node, clock) => changeAt(node, clock, options, plan));
 }
 
-function failOverInCluster(listed: Targets, attempt: (node: Target) => Promise<void>): Promise<void> {
-  const cluster = new OneCluster(listed);
-  return failOver(listed, (node) => cluster.expect(node).then(() => attempt(node)));
+function failOverInCluster(
+  { node: listed, clock = SYSTEM_CLOCK }: MembersFlags,
+  attempt: (node: Target, clock: Clock) => Promise<void>,
+): Promise<void> {
+  const cluster = new OneCluster(listed, clock);
+  return failOver(listed, (node) => cluster.expect(node).then(() => attempt(node, clock)), clock);
 }
 
 /** Requests a membership change and waits for the state transfer to finish. `verify` throws if the result is unacceptable. */
 async function changeAt(
   node: Target,
+  clock: Clock,
   options: MembersFlags,
   plan: (report: MembersResponse) => Change,
   verify?: (before: MembersResponse, after: MembersResponse) => void,
 ): Promise<void> {
-  const before = await clusterAt(node, options.node);
+  const before = await clusterAt(node, options.node, clock);
   const { epoch } = before;
   const wanted = { ...plan(before), ...(epoch === 0 ? {} : { epoch }) };
   if (!options.force) expectMajorityRemains(before, wanted);
   if (epoch === 0)
-    await expectUnclaimed([node, ...wanted.actors.map((actor) => peerOf(node, actor))], wanted.actors);
-  const after = await follow(node, before, wanted);
+    await expectUnclaimed([node, ...wanted.actors.map((actor) => peerOf(node, actor))], wanted.actors, clock);
+  const after = await follow(node, before, wanted, clock);
   verify?.(before, after);
   print(after, node, options);
   if (options.json) return;
@@ -359,32 +374,37 @@ function expectMajorityRemains({ actors }: MembersResponse, wanted: Change): voi
   );
 }
 
-async function follow(node: Target, before: MembersResponse, wanted: Change): Promise<MembersResponse> {
-  const progress = new ProgressLine();
+async function follow(
+  node: Target,
+  before: MembersResponse,
+  wanted: Change,
+  clock: Clock,
+): Promise<MembersResponse> {
+  const progress = new ProgressLine(clock);
   // The initial configuration is acknowledged before the nodes have connected.
-  const meetUntil = before.epoch === 0 ? performance.now() + CONNECT_WAIT_MS : 0;
-  const hasStalled = stallDetector();
+  const meetUntil = before.epoch === 0 ? clock.monotonic() + CONNECT_WAIT_MS : 0;
+  const hasStalled = stallDetector(clock);
   let latest = before;
   let status: number | null = null;
-  const posted = post(node, wanted).then((result) => {
+  const posted = post(node, wanted, clock).then((result) => {
     status = result;
   });
   try {
     for (;;) {
-      await Promise.race([posted, pause(POLL_MS)]);
+      await Promise.race([posted, clock.pause(POLL_MS)]);
       const hasAnswered = status !== null;
       const peers = [...latest.actors, ...wanted.actors].map((actor) => peerOf(node, actor));
       const previous = latest;
-      latest = await latestOf([node, ...peers], latest);
+      latest = await latestOf([node, ...peers], latest, clock);
       const isDone =
-        status === 200 ? performance.now() > meetUntil || areConnected(latest) : isTransferred(latest);
+        status === 200 ? clock.monotonic() > meetUntil || areConnected(latest) : isTransferred(latest);
       if (hasAnswered && isDone) return latest;
       // A lack of progress alone proves nothing, because copying keys and holds shows none.
       const isBlocked =
         latest === previous || [before, latest].some(({ actors }) => !hasMajority(actors, latest));
       if (hasStalled(latest) && hasAnswered && isBlocked) throw stalled(latest);
       progress.show('Transferring counters', Math.min(...transferProgress(latest)));
-      if (hasAnswered) await pause(POLL_MS);
+      if (hasAnswered) await clock.pause(POLL_MS);
     }
   } finally {
     progress.end();
@@ -413,10 +433,10 @@ function stalled(report: MembersResponse): CommandFailure {
  * Resolves once the change is committed: with 200 if the state transfer has finished, and with 202 if it is still
  * running. A change whose outcome is unknown doesn't fail over, because the next node's error would hide that.
  */
-async function post(node: Target, wanted: Change): Promise<number> {
+async function post(node: Target, wanted: Change, clock: Clock): Promise<number> {
   const unknown = (reason: string) =>
     new CommandFailure(`${reason}. The outcome is unknown; check \`quorate members\`.`, 'unknown');
-  const response = await requestNode(node, '/config', { json: wanted }).catch((error: unknown) => {
+  const response = await requestNode(node, '/config', { json: wanted, clock }).catch((error: unknown) => {
     throw error instanceof NoResponseError && error.mayHaveArrived ? unknown(error.message) : error;
   });
   const { status, code } = response;
@@ -428,9 +448,9 @@ async function post(node: Target, wanted: Change): Promise<number> {
 }
 
 /** The original node may have been removed and exited, so fall back to the others for progress. */
-async function latestOf(nodes: Targets, known: MembersResponse): Promise<MembersResponse> {
+async function latestOf(nodes: Targets, known: MembersResponse, clock: Clock): Promise<MembersResponse> {
   for (const node of nodes) {
-    const report = await reportOf(node).catch(() => null);
+    const report = await reportOf(node, clock).catch(() => null);
     if (report !== null && report.epoch >= known.epoch) return report;
   }
   return known;

@@ -220,7 +220,7 @@ async function openMoment(
   const at = parseMoment(selection);
   limitGarbage();
   const archive = files.adopt(await openToRestore(location), (one) => one.close());
-  const cluster = await chooseCluster(archive, selection.cluster, at);
+  const cluster = await chooseCluster(archive, selection.cluster, at, Date.now());
   const chain = await cluster.momentAt(at);
   const hidden = chain.files.filter((file) => file.hidden !== undefined).length;
   if (hidden > 0)

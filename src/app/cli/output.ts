@@ -1,5 +1,7 @@
 /** Terminal output shared by the commands. */
+
 import manifest from '../../../package.json' with { type: 'json' };
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 
 /** What Quorate is. */
 export const PITCH = manifest.description;
@@ -36,7 +38,13 @@ const PROGRESS_INTERVAL_MS = 5_000;
 /** A progress line on stderr. */
 export class ProgressLine {
   readonly #stream = process.stderr;
-  #printedAt = performance.now();
+  readonly #clock: Clock;
+  #printedAt: number;
+
+  constructor(clock = SYSTEM_CLOCK) {
+    this.#clock = clock;
+    this.#printedAt = clock.monotonic();
+  }
 
   /** `share` is the completed fraction, from 0 to 1. Without it, there is no bar. */
   show(what: string, share: number | null = null): void {
@@ -52,8 +60,8 @@ export class ProgressLine {
   }
 
   #printWhenDue(line: string): void {
-    if (performance.now() - this.#printedAt < PROGRESS_INTERVAL_MS) return;
-    this.#printedAt = performance.now();
+    if (this.#clock.monotonic() - this.#printedAt < PROGRESS_INTERVAL_MS) return;
+    this.#printedAt = this.#clock.monotonic();
     console.error(line);
   }
 

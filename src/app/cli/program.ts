@@ -795,53 +795,58 @@ function addTokenCommands(program: Command): void {
     );
 }
 
-export const program = new Command('quorate')
-  .description(`${PITCH}.`)
-  .version(BUILD.version, '--version', 'print the version and the commit')
-  .helpCommand(false)
-  .showHelpAfterError('(run with --help for usage)')
-  .configureOutput({ outputError: reportUsageError })
-  .configureHelp({ showGlobalOptions: true });
+export function createProgram(): Command {
+  const program = new Command('quorate')
+    .description(`${PITCH}.`)
+    .version(BUILD.version, '--version', 'print the version and the commit')
+    .helpCommand(false)
+    .showHelpAfterError('(run with --help for usage)')
+    .configureOutput({ outputError: reportUsageError })
+    .configureHelp({ showGlobalOptions: true });
 
-program.commandsGroup('Customers and plans:');
-addPlanCommands(program);
-addOverrideCommands(program);
-addCreditCommands(program);
-addUsageCommand(program);
-addPoliciesCommand(program);
+  program.commandsGroup('Customers and plans:');
+  addPlanCommands(program);
+  addOverrideCommands(program);
+  addCreditCommands(program);
+  addUsageCommand(program);
+  addPoliciesCommand(program);
 
-program.commandsGroup('Counters and limits:');
-addCounterCommands(program);
-addHoldCommands(program);
-defineLoad(withNodeOptions(program.command('load')));
+  program.commandsGroup('Counters and limits:');
+  addCounterCommands(program);
+  addHoldCommands(program);
+  defineLoad(withNodeOptions(program.command('load')));
 
-program.commandsGroup('Cluster:');
-addClusterCommand(program);
-addStartCommand(program);
-addMemberCommands(program);
-addLeaderCommand(program);
-addInspectionCommands(program);
+  program.commandsGroup('Cluster:');
+  addClusterCommand(program);
+  addStartCommand(program);
+  addMemberCommands(program);
+  addLeaderCommand(program);
+  addInspectionCommands(program);
 
-program.commandsGroup('Backup and recovery:');
-addBackupCommands(program);
-addCheckCommand(program);
+  program.commandsGroup('Backup and recovery:');
+  addBackupCommands(program);
+  addCheckCommand(program);
 
-program.commandsGroup('Security:');
-addTokenCommands(program);
-addCertsCommand(program);
+  program.commandsGroup('Security:');
+  addTokenCommands(program);
+  addCertsCommand(program);
 
-program.commandsGroup('Other:');
-addCompletionCommand(program);
-// Commander's own help command looks only one level deep, so `quorate help members add` would describe `members`.
-program
-  .command('help')
-  .description('Show help for a command.')
-  .argument('[command...]', 'for example: members add')
-  .action((names: readonly string[]) => {
-    let command = program;
-    for (const name of names) {
-      const child = command.commands.find((one) => one.name() === name);
-      command = child ?? command.error(`error: unknown command '${names.join(' ')}'`);
-    }
-    command.help();
-  });
+  program.commandsGroup('Other:');
+  addCompletionCommand(program);
+  // Commander's own help command looks only one level deep, so `quorate help members add` would describe `members`.
+  program
+    .command('help')
+    .description('Show help for a command.')
+    .argument('[command...]', 'for example: members add')
+    .action((names: readonly string[]) => {
+      let command = program;
+      for (const name of names) {
+        const child = command.commands.find((one) => one.name() === name);
+        command = child ?? command.error(`error: unknown command '${names.join(' ')}'`);
+      }
+      command.help();
+    });
+  return program;
+}
+
+export const program = createProgram();

@@ -3,8 +3,8 @@
 import type { Agent } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { setTimeout as pause } from 'node:timers/promises';
 import type { SecureContext } from 'node:tls';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import { ERROR_HEADER, type ErrorCode, isErrorCode } from '../../base/error-codes.ts';
 import {
   httpRequest,
@@ -25,7 +25,7 @@ const TIMEOUT = { connect: 5_000, request: 60_000 };
 /** A node serves these paths from memory, so a slow response means that it is hung. */
 const FAST = {
   paths: ['/config', '/livez', '/readyz', '/dashboard/nodes', '/top'],
-  timeout: { request: 5_000 },
+  timeoutMs: 5_000,
 };
 
 const plainAgent = OPEN.agent({ keepAlive: true });
@@ -133,6 +133,7 @@ interface NodeRequest {
   readonly accept?: string;
   /** Gives up on the node, which is reported as a timeout. */
   readonly signal?: AbortSignal | undefined;
+  readonly clock?: Clock;
 }
 
 /**
@@ -142,21 +143,26 @@ interface NodeRequest {
 export async function requestNode(
   node: Target,
   path: string,
-  { method, json, accept = 'text/plain', signal }: NodeRequest = {},
+  { method, json, accept = 'text/plain', signal, clock = SYSTEM_CLOCK }: NodeRequest = {},
 ): Promise<NodeResponse> {
   const { url, agent } = routeTo(urlOf(node, path));
+  const isFast = json === undefined && FAST.paths.includes(path.replace(/\?.*/, ''));
+  const late = new AbortController();
+  const timer = clock.setTimeout(() => late.abort(), isFast ? FAST.timeoutMs : TIMEOUT.request);
   try {
     const response = await httpRequest(url, {
       method,
-      signal,
+      signal: signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]),
       agent,
       json,
       headers: { ...AUTHORIZATION, accept },
-      timeout: json === undefined && FAST.paths.includes(path.replace(/\?.*/, '')) ? FAST.timeout : TIMEOUT,
+      timeout: { connect: TIMEOUT.connect },
     });
     return withCode(response);
   } catch (error) {
     throw requestError(node, error);
+  } finally {
+    clock.clear(timer);
   }
 }
 
@@ -244,17 +250,21 @@ const RETRY_DELAY_MS = 1_000;
 const MAX_RETRY_MS = 180_000;
 
 /** Retries `attempt` while it rejects with a NoResponseError or an UnavailableError, and prints each reason that isn't in `printed` yet. */
-export async function withRetries<T>(attempt: () => Promise<T>, printed = new Set<string>()): Promise<T> {
+export async function withRetries<T>(
+  attempt: () => Promise<T>,
+  printed = new Set<string>(),
+  clock = SYSTEM_CLOCK,
+): Promise<T> {
   let deadline: number | undefined;
   for (let attempts = 1; ; attempts += 1) {
     try {
       return await attempt();
     } catch (error) {
-      deadline ??= performance.now() + MAX_RETRY_MS;
-      if (!isTransient(error) || attempts === MAX_ATTEMPTS || performance.now() >= deadline) throw error;
+      deadline ??= clock.monotonic() + MAX_RETRY_MS;
+      if (!isTransient(error) || attempts === MAX_ATTEMPTS || clock.monotonic() >= deadline) throw error;
       if (!printed.has(error.message)) console.error(`Waiting: ${error.message}`);
       printed.add(error.message);
     }
-    await pause(RETRY_DELAY_MS);
+    await clock.pause(RETRY_DELAY_MS);
   }
 }

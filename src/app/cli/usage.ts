@@ -5,6 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import table from 'text-table';
 import { pathOf } from '../../../clients/js/src/arguments.ts';
 import { parseObject } from '../../../clients/js/src/reply.ts';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import { MAX_BACKUP_LINE_BYTES } from '../../base/limits.ts';
 import { download, writeOutput } from './export.ts';
 import { failOver } from './failover.ts';
@@ -18,6 +19,7 @@ export interface UsageOptions extends Partial<Record<(typeof PARAMETERS)[number]
   readonly node: Targets;
   readonly output?: string;
   readonly json?: true;
+  readonly clock?: Clock;
 }
 
 export async function usage(name: string | undefined, options: UsageOptions): Promise<void> {
@@ -25,10 +27,12 @@ export async function usage(name: string | undefined, options: UsageOptions): Pr
   const misplaced = ([...PARAMETERS, 'output'] as const).find((option) => options[option] !== undefined);
   if (misplaced !== undefined)
     throw new Error(`--${misplaced} is for a report, so use --prefix instead of a counter's name`);
-  const { node, json } = options;
+  const { node, json, clock = SYSTEM_CLOCK } = options;
   const path = `${pathOf(name)}/usage`;
-  const { body } = await failOver(node, (one, signal) =>
-    requestOk(one, path, { accept: 'application/json', signal }),
+  const { body } = await failOver(
+    node,
+    (one, signal) => requestOk(one, path, { accept: 'application/json', signal, clock }),
+    clock,
   );
   const found: { plan: string | null; periods: Record<string, unknown>[] } = JSON.parse(body);
   if (json) return console.log(JSON.stringify(found));
@@ -46,7 +50,7 @@ export async function usage(name: string | undefined, options: UsageOptions): Pr
 }
 
 async function report(options: UsageOptions): Promise<void> {
-  const { output, json } = options;
+  const { output, json, clock = SYSTEM_CLOCK } = options;
   const query = new URLSearchParams({ format: json ? 'ndjson' : 'csv' });
   for (const name of PARAMETERS) if (options[name] !== undefined) query.set(name, `${options[name]}`);
   const open = (node: Target, signal?: AbortSignal) => streamFrom(node, `/usage?${query}&trailer`, signal);
@@ -56,18 +60,21 @@ async function report(options: UsageOptions): Promise<void> {
       throw new UnavailableError(`${node} did not return a report; is it a Quorate node?`);
     const warning = headers['counter-warning'];
     if (warning !== undefined) console.error(`Warning: ${warning}.`);
-    return writeOutput(options.order === undefined ? verified(body) : withProgress(verified(body)), output);
+    return writeOutput(
+      options.order === undefined ? verified(body) : withProgress(verified(body), clock),
+      output,
+    );
   });
 }
 
 /** The rows of a ranking come only at the end, and the node doesn't know beforehand how many counters it has to read. */
-async function* withProgress(body: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  const [progress, start] = [new ProgressLine(), performance.now()];
+async function* withProgress(body: AsyncIterable<Buffer>, clock: Clock): AsyncGenerator<Buffer> {
+  const [progress, start] = [new ProgressLine(clock), clock.monotonic()];
   const show = () =>
-    progress.count(`Ranking the usage, for ${Math.round((performance.now() - start) / 1_000)} s so far`);
-  const timer = setInterval(show, 1_000);
+    progress.count(`Ranking the usage, for ${Math.round((clock.monotonic() - start) / 1_000)} s so far`);
+  const timer = clock.setInterval(show, 1_000);
   yield await buffer(body).finally(() => {
-    clearInterval(timer);
+    clock.clear(timer);
     progress.end();
   });
 }

@@ -13,7 +13,7 @@ export interface HttpRequest {
   readonly json?: unknown;
   readonly headers: Readonly<Record<string, string | undefined>>;
   /** Milliseconds to establish the connection, and for the whole request. */
-  readonly timeout?: { readonly connect?: number; readonly request: number };
+  readonly timeout?: { readonly connect?: number; readonly request?: number };
   /** The request is aborted if the response body is longer. */
   readonly maxBytes?: number;
   readonly signal?: AbortSignal | undefined;

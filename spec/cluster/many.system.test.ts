@@ -1,11 +1,30 @@
 import test from 'ava';
-import { eventually, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+
+const cluster = await ProcessCluster.start(1);
+test.after.always(() => cluster.dispose());
+const [node] = cluster.nodes as [NodeProcess];
+
+test('an export matches reads: it includes negative values, and omits expired and deleted counters', async (t) => {
+  t.is((await node.request('POST', '/counter/debt?min=-10', '-7')).body, '-7');
+  t.is((await node.request('POST', '/counter/short?window=1ms', '5')).body, '5');
+  await eventually('the window has expired', async () =>
+    (await node.request('GET', '/counter/short/consistent_value')).body === '0' ? true : null,
+  );
+  t.is((await node.request('POST', '/counter/gone', '3')).body, '3');
+  t.is((await node.request('DELETE', '/counter/gone')).body, '3');
+  const values = /^.*\n\{"name":"debt","value":"-7"\}\n\{"counters":1,.*\n$/;
+  t.regex((await node.request('GET', '/export')).body, values);
+  // The chosen state reaches the store some time after the response.
+  await eventually('a local export returns the same', async () =>
+    values.test((await node.request('GET', '/export?consistency=local')).body) ? true : null,
+  );
+  const restore = { counters: [{ name: 'gone', value: '-7' }] };
+  t.is((await node.request('POST', '/import', JSON.stringify(restore))).status, 200);
+  t.is((await node.request('GET', '/counter/gone/consistent_value')).body, '-7');
+});
 
 test('counters can be incremented in bulk, listed, summed, deleted and watched', async (t) => {
-  const cluster = await ProcessCluster.start(1);
-  t.teardown(() => cluster.dispose());
-  const [node] = cluster.nodes;
-  if (node === undefined) return t.fail();
   const lines = Array.from({ length: 1_000 }, (_, at) => `shop/${at} ${at}`.replace('/', '%2F'));
   const added = await node.request('POST', '/counters', lines.join('\n'));
   t.is(added.body, `${lines.join('\n')}\n`);
@@ -34,27 +53,4 @@ test('counters can be incremented in bulk, listed, summed, deleted and watched',
   t.is(await node.stop('SIGTERM'), 0);
   t.regex(String((await events?.read())?.value), /^event: error\ndata: .*this node is stopping/);
   t.true((await events?.read())?.done, 'a node that shuts down closes the stream');
-});
-
-test('an export matches reads: it includes negative values, and omits expired and deleted counters', async (t) => {
-  const cluster = await ProcessCluster.start(1);
-  t.teardown(() => cluster.dispose());
-  const [node] = cluster.nodes;
-  if (node === undefined) return t.fail();
-  t.is((await node.request('POST', '/counter/debt?min=-10', '-7')).body, '-7');
-  t.is((await node.request('POST', '/counter/short?window=1ms', '5')).body, '5');
-  await eventually('the window has expired', async () =>
-    (await node.request('GET', '/counter/short/consistent_value')).body === '0' ? true : null,
-  );
-  t.is((await node.request('POST', '/counter/gone', '3')).body, '3');
-  t.is((await node.request('DELETE', '/counter/gone')).body, '3');
-  const values = /^.*\n\{"name":"debt","value":"-7"\}\n\{"counters":1,.*\n$/;
-  t.regex((await node.request('GET', '/export')).body, values);
-  // The chosen state reaches the store some time after the response.
-  await eventually('a local export returns the same', async () =>
-    values.test((await node.request('GET', '/export?consistency=local')).body) ? true : null,
-  );
-  const restore = { counters: [{ name: 'gone', value: '-7' }] };
-  t.is((await node.request('POST', '/import', JSON.stringify(restore))).status, 200);
-  t.is((await node.request('GET', '/counter/gone/consistent_value')).body, '-7');
 });

@@ -1,9 +1,9 @@
 /** The help of every command, found by walking the command tree. */
 import test from 'ava';
 import { type Command, CommanderError } from 'commander';
-import { program } from '../../../src/app/cli/program.ts';
-import { quorate } from '../../../testbed/cluster/quorate.ts';
+import { createProgram } from '../../../src/app/cli/program.ts';
 
+const program = createProgram();
 let output = '';
 
 /** Returns the path of every command. Also makes the commands throw instead of exiting, and captures their output. */
@@ -57,7 +57,7 @@ test('help for an unknown command is an error', async (t) => {
 });
 
 test('quorate add --help shows the default amount', async (t) => {
-  const { code, output: help } = await quorate('add', '--help');
+  const { code, output: help } = await run('add', '--help');
   t.is(code, 0);
   t.regex(help, /\(default: 1\)/);
 });
