@@ -131,7 +131,7 @@ export const ADMISSION_MUTANTS: readonly AdmissionMutant[] = [
     file: 'consensus/membership/admission.ts',
     from: ' && !isSameList) return null;',
     to: ') return null;',
-    test: ['consensus/membership/addresses.test.ts', 'the wiped first node'],
+    test: ['consensus/membership/addresses.slow.test.ts', 'the wiped first node'],
   },
   {
     name: 'admission: the first of two stores at one address wins',

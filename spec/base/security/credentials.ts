@@ -16,14 +16,14 @@ export interface Logged {
 /** OpenSSL checks a certificate against the real date, so ours count their days from the start of this process. */
 export const ISSUED_AT = Math.floor(performance.timeOrigin);
 
-export const authority = await newAuthority(10);
-export const foreignAuthority = await newAuthority(10);
+export const authority = await newAuthority(10, ISSUED_AT);
+export const foreignAuthority = await newAuthority(10, ISSUED_AT);
 
 export const HOSTS = ['127.0.0.1', '127.0.0.2'];
 
 export async function identity(by = authority, hosts = HOSTS, days = 10): Promise<KeyPair> {
   const key = newKey();
-  return { key, certificate: await certify(key, hosts, by, days) };
+  return { key, certificate: await certify(key, hosts, by, days, ISSUED_AT) };
 }
 
 export const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
@@ -64,7 +64,7 @@ export async function reissued(own: KeyPair, by: KeyPair, changes: Changes): Pro
 
 /** A CA that may issue other CAs: an intermediate one below `by`, or a root. */
 export async function newCa(by: KeyPair | null, changes: Changes = {}): Promise<KeyPair> {
-  const own = await newAuthority(10);
+  const own = await newAuthority(10, ISSUED_AT);
   return reissued(own, by ?? own, { ...changes, isCa: true });
 }
 

@@ -270,3 +270,14 @@ test('a removed and emptied node cannot start a cluster with a former peer that 
   await b.stop();
   t.regex(await a.configure([a, b]), /^409 .*has lost its store/);
 });
+
+test('a node that has missed a change does not confirm the outdated node list', async (t) => {
+  const [a, b, c, d] = await machines(t, 3);
+  cut(c, a, b, d);
+  t.regex(await a.configure([a, b, c, d]), /^200/);
+  // The node's HTTP requests get through before its links are back up.
+  for (const { server } of [a, b, d])
+    server.removeAllListeners('upgrade').on('upgrade', (_, socket) => socket.destroy());
+  c.cables.cut.clear();
+  t.regex(await c.configure([a, b, c]), /^409 this node has missed a membership change/);
+});

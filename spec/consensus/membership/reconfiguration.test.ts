@@ -6,7 +6,6 @@ import type { ConfigResult } from '../../../src/consensus/membership/results.ts'
 import { configResponse } from '../../../src/protocols/http/routes/config.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
-import { cut, machines } from './machines.ts';
 
 const UNCONFIGURED = {
   address: null,
@@ -86,15 +85,4 @@ test("a change during the previous one's state transfer is rejected with the pro
   const { status, headers, text } = configResponse([], await change(cluster, ['a', 'e'], () => {}));
   t.like({ status, headers }, { status: 409, headers: { 'Retry-After': '1' } });
   t.regex(text, /a 50%/);
-});
-
-test('a node that has missed a change does not confirm the outdated node list', async (t) => {
-  const [a, b, c, d] = await machines(t, 3);
-  cut(c, a, b, d);
-  t.regex(await a.configure([a, b, c, d]), /^200/);
-  // The node's HTTP requests get through before its links are back up.
-  for (const { server } of [a, b, d])
-    server.removeAllListeners('upgrade').on('upgrade', (_, socket) => socket.destroy());
-  c.cables.cut.clear();
-  t.regex(await c.configure([a, b, c]), /^409 this node has missed a membership change/);
 });

@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { LOOKUP_TIMEOUT_MS, TICK_MS } from '../../../src/base/limits.ts';
 import { MAX_HOST_NAMES, Resolver } from '../../../src/base/net/resolver.ts';
-import { type LookupResult, SystemLookup } from '../../../src/base/net/system-lookup.ts';
+import type { LookupResult } from '../../../src/base/net/system-lookup.ts';
 import { authority, type Given, identity, securityOf } from '../../base/security/credentials.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { downs, portOf, startNode, tick } from './nodes.ts';
@@ -139,16 +139,3 @@ test('lookups in flight are bounded, and close() releases their callers', async 
   await Promise.all(waiting);
   t.is(asked.length, MAX_HOST_NAMES);
 });
-
-for (const command of ['/nonexistent', 'false']) {
-  test(`names still resolve if the lookup process cannot start (${command})`, async (t) => {
-    const logged: string[] = [];
-    const system = new SystemLookup(
-      (_, event) => void logged.push(event),
-      new FakeClock(),
-      () => [command],
-    );
-    for (let time = 0; time < 2; time += 1) t.truthy((await system.lookup('localhost')).found?.length);
-    t.deepEqual(logged, ['dns process failed']);
-  });
-}

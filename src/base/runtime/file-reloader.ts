@@ -1,6 +1,6 @@
 import { readFile, stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { type Clock, SYSTEM_CLOCK, type Timer } from '../clock.ts';
+import type { Clock, Timer } from '../clock.ts';
 import { explain } from '../observe/explain.ts';
 import { decodeText, ENCODING_ADVICE } from './text.ts';
 
@@ -16,7 +16,7 @@ export abstract class FileReloader<Contents> {
   #failure: string | null = null;
   #timer: Timer | null = null;
 
-  protected constructor(applied: Contents, clock: Clock = SYSTEM_CLOCK) {
+  protected constructor(applied: Contents, clock: Clock) {
     this.clock = clock;
     this.applied = applied;
   }

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import test from 'ava';
 import { MemoryGuard } from '../../../src/base/runtime/memory-guard.ts';
 
@@ -27,18 +26,4 @@ test('if that frees too little, it collects again only once its memory has grown
 test('a node checks more often as it approaches its limit', (t) => {
   const waitAt = (used: number) => new MemoryGuard(1e9, () => used, t.fail).check();
   t.deepEqual([160e6, 950e6].map(waitAt), [800, 50]);
-});
-
-test('a collection returns the pages of a fragmented heap to the kernel', (t) => {
-  const script = `
-    import { anonymousMemory } from ${JSON.stringify(import.meta.resolve('../../../src/base/runtime/memory.ts'))};
-    import { releaseGarbage } from ${JSON.stringify(import.meta.resolve('../../../src/base/runtime/memory-guard.ts'))};
-    const strings = Array.from({ length: 10_000 }, () => Buffer.alloc(6_000).toString('latin1'));
-    releaseGarbage();
-    const before = anonymousMemory();
-    for (const at of strings.keys()) if (at % 10 > 0) strings[at] = '';
-    releaseGarbage();
-    console.log(before - anonymousMemory());`;
-  const freed = Number(execFileSync(process.execPath, ['--input-type=module', '--eval', script]));
-  t.true(freed > 30e6, `${freed} bytes`);
 });

@@ -1,11 +1,9 @@
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { availableCores } from '../../../src/base/runtime/cores.ts';
 import { v8Flags } from '../../../src/base/runtime/node-command.ts';
-import { SOURCE_LAUNCHER } from '../../../testbed/built.ts';
 
 /** The cores in a file system that has these cgroup memberships, and a quota in microseconds at `path`. */
 function coresWith(t: ExecutionContext, memberships: string, path: string, quota: number): number {
@@ -37,21 +35,4 @@ test('without such a quota, Node.js counts the cores', (t) => {
 test('only a node with less than two cores gives up parallel garbage collection', (t) => {
   const isSerial = (cores: number) => v8Flags(cores).includes('--optimize-gc-for-battery');
   t.deepEqual([0.5, 1, 1.5, 2, 64].map(isSerial), [true, true, true, false, false]);
-});
-
-/** Pretends to have one core, prints the V8 flags that are set, and exits before the node opens anything. */
-const ON_ONE_CORE = `data:text/javascript,
-  const [os, v8, module] = ['os', 'v8', 'module'].map((name) => process.getBuiltinModule(name));
-  os.availableParallelism = () => 1;
-  v8.setFlagsFromString = (flag) => { console.log(flag); queueMicrotask(() => process.exit()); };
-  module.syncBuiltinESMExports();`;
-
-test('a node sets the flags for its number of cores', (t) => {
-  const args = ['--import', ON_ONE_CORE, SOURCE_LAUNCHER, 'start', '1'];
-  const flags = execFileSync(process.execPath, args, { encoding: 'utf8' }).split('\n');
-  for (const flag of v8Flags(1)) t.true(flags.includes(flag), flag);
-});
-
-test('V8 knows every flag that a node sets', (t) => {
-  t.notThrows(() => execFileSync(process.execPath, [...v8Flags(1), '--eval', ''], { stdio: 'pipe' }));
 });

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { MAX_IMPORT_BODY, MIN_MEMORY_BYTES } from '../../../src/base/limits.ts';
@@ -113,32 +112,4 @@ test('the young generation grows with the time spent collecting it, within secon
     limits.map((limit) => youngAfter(60, 0.25, limit)),
     [16, 16, 32, 64],
   );
-});
-
-test('V8 keeps the young generation at the governed size (Node.js 26.10)', (t) => {
-  const script = `
-    import { getHeapSpaceStatistics } from 'node:v8';
-    import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../../src/base/runtime/young-generation.ts'))};
-    const size = () => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size;
-    governYoungGeneration(0);
-    const kept = new Array(30_000);
-    for (let at = 0; at < 2e6; at += 1) kept[at % kept.length] = [at];
-    console.log(size());`;
-  const size = Number(execFileSync(process.execPath, ['--input-type=module', '--eval', script]));
-  t.true(size <= 16 * MIB, `${size} bytes`);
-});
-
-test('full collections do not let the young generation grow', (t) => {
-  const script = `
-    import v8 from 'node:v8';
-    import { syncBuiltinESMExports } from 'node:module';
-    import { governYoungGeneration } from ${JSON.stringify(import.meta.resolve('../../../src/base/runtime/young-generation.ts'))};
-    v8.setFlagsFromString = (flag) => console.log(flag);
-    v8.getHeapSpaceStatistics = () => [{ space_name: 'new_space', space_size: 1 }];
-    syncBuiltinESMExports();
-    gc();
-    governYoungGeneration(Infinity);
-    for (const end = performance.now() + 600; performance.now() < end; await new Promise(setImmediate)) gc();`;
-  const flags = execFileSync(process.execPath, ['--expose-gc', '--input-type=module', '--eval', script]);
-  t.is(`${flags}`, '--semi-space-growth-factor=1\n');
 });

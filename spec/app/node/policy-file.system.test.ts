@@ -3,6 +3,7 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { POLICIES_START_SEARCH_MS, readPolicies } from '../../../src/app/node/policy-file.ts';
+import { LISTED_PER_TURN } from '../../../src/base/limits.ts';
 import { EMPTY, type NodeStore } from '../../../src/consensus/store/store.ts';
 import type { PolicyHolder } from '../../../src/counter/policy/reload.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
@@ -22,20 +23,16 @@ async function directoryWith(t: ExecutionContext, last: string | null) {
   const { store } = service.cluster.testNode(service.node.id);
   const target: PolicyHolder = { policies: null, isPolicyFileRejected: false };
   const events: string[] = [];
+  const clock = new FakeClock();
   async function start(text: string, counters: Pick<NodeStore, 'snapshot'> = store) {
     await writeFile(file, text);
-    const apply = await readPolicies(
-      file,
-      directory,
-      (_, message) => void events.push(message),
-      new FakeClock(),
-    );
+    const apply = await readPolicies(file, directory, (_, message) => void events.push(message), clock);
     const reloader = await apply(target, counters, true);
     if (reloader === null) throw new Error('the node has no policy file');
     t.teardown(() => reloader.close());
     return reloader;
   }
-  return { copy, file, store, target, events, start };
+  return { copy, file, store, target, events, start, clock };
 }
 
 for (const { prefix, outcome, event, inEffect } of [
@@ -43,12 +40,12 @@ for (const { prefix, outcome, event, inEffect } of [
   { prefix: 'api:us:', outcome: 'rejects', event: 'policies not read', inEffect: 'api:' },
 ])
   test(`a node with many counters starts with its previous policies, and ${outcome} the file later`, async (t) => {
-    t.timeout(60_000);
-    const { copy, store, target, events, start } = await directoryWith(t, billed('api:'));
+    const { copy, store, target, events, start, clock } = await directoryWith(t, billed('api:'));
     let hasStarted = false;
     const snapshot = () => {
       const real = store.snapshot();
       function* counters(after?: string | null) {
+        if (!hasStarted) clock.advance(POLICIES_START_SEARCH_MS);
         while (!hasStarted) yield ['api:deleted', EMPTY] as const;
         yield* real.counters(after);
       }
@@ -95,12 +92,13 @@ test('a running node does not bring back a copy that was deleted for its next st
 
 test('a start that cannot fall back to the previous policies waits for the whole search', async (t) => {
   for (const isEmbedded of [true, false]) {
-    const { copy, file, store, target } = await directoryWith(t, billed('api:'));
+    const { copy, file, store, target, clock } = await directoryWith(t, billed('api:'));
     await writeFile(file, billed('api:us:'));
-    const apply = await readPolicies(isEmbedded ? file : undefined, dirname(copy), () => {}, new FakeClock());
+    const apply = await readPolicies(isEmbedded ? file : undefined, dirname(copy), () => {}, clock);
     function* counters() {
-      const overdue = AbortSignal.timeout(2 * POLICIES_START_SEARCH_MS);
-      while (!overdue.aborted) yield ['api:deleted', EMPTY] as const;
+      clock.advance(2 * POLICIES_START_SEARCH_MS);
+      // Enough for the search to look at its deadline.
+      for (let count = 0; count < 2 * LISTED_PER_TURN; count += 1) yield ['api:deleted', EMPTY] as const;
     }
     const snapshot = () => ({ ...store.snapshot(), counters });
     await t.notThrowsAsync(apply(target, { snapshot }, !isEmbedded));
