@@ -1,7 +1,7 @@
 // Bundles Quorate into dist/: the entry points of the command and of embedded nodes, the program, LMDB's native addon, and the
 // licenses and SBOM of all bundled packages. The result needs only Node.js, not node_modules.
 
-import { globSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readFileSync } from 'node:fs';
 import { createRequire, stripTypeScriptTypes } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { arch, platform } from 'node:process';
@@ -162,6 +162,13 @@ const lmdbAddon = (directory) => ({
   },
 });
 
+// The directory of the installed package that has `file`. Koa keeps copies of other packages in its own files, without their manifests.
+function packageOf(file) {
+  const [directory] = /(?=\/).*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? [];
+  if (directory === undefined || existsSync(join(directory, 'package.json'))) return directory;
+  return packageOf(directory.slice(0, directory.lastIndexOf('/node_modules/')));
+}
+
 // Collects the licenses and the SBOM of all bundled packages, including the native code inside them. A plugin that emits
 // a package's files lists their paths in `meta.workerFiles`.
 const licenses = {
@@ -170,9 +177,7 @@ const licenses = {
     const modules = Object.values(bundle)
       .flatMap(({ moduleIds }) => moduleIds ?? [])
       .flatMap((id) => [id, ...(this.getModuleInfo(id)?.meta.workerFiles ?? [])]);
-    const packages = new Set(
-      modules.flatMap((id) => /(?=\/).*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []),
-    );
+    const packages = new Set(modules.flatMap((id) => packageOf(id) ?? []));
     const texts = [...packages].sort().flatMap((cwd) => {
       const patterns = ['**/{LICEN[CS]E,licen[cs]e}*', 'NOTICE', 'swagger-ui-bundle.js.LICENSE.txt'];
       const files = globSync(patterns, { cwd, exclude: ['node_modules/**'] }).sort();
