@@ -47,7 +47,7 @@ const PURE = [
 ];
 
 /** We use only their pure functions. */
-const PURE_PACKAGES = ['ipaddr.js', 'node:buffer', 'node:net', 'temporal-polyfill'];
+const PURE_PACKAGES = ['ipaddr.js', 'node:buffer', 'node:net'];
 
 /** Code that the simulator runs. It receives its clock, its random numbers and its I/O as arguments. */
 const DETERMINISTIC =

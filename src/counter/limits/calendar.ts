@@ -1,5 +1,4 @@
 /** Calendar periods in a time zone, for limits such as 1,000 per month. */
-import { Temporal } from 'temporal-polyfill';
 
 export const CALENDAR_UNITS = ['hour', 'day', 'week', 'month', 'year'] as const;
 export type CalendarUnit = (typeof CALENDAR_UNITS)[number];

@@ -1,5 +1,4 @@
 /** The syntax of integers, durations and times, which requests, the policy file, assignments and the command share. */
-import { Temporal } from 'temporal-polyfill';
 import { MAX_OPERATION_DIGITS, MAX_WINDOW_MS } from '../../base/limits.ts';
 import { quote } from '../../base/observe/quote.ts';
 
