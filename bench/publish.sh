@@ -1,3 +1,3 @@
 #!/usr/bin/env bash
 # Measures the figures in README.md and docs/reference/performance.md on one commit, in under an hour. See publish.ts.
-cd "$(dirname "$0")/.." && . native/env.sh && PATH="$PWD/node_modules/.bin:$PATH" NODE_USE_ENV_PROXY=0 exec node bench/publish.ts "$@"
+cd "$(dirname "$0")/.." && NODE_USE_ENV_PROXY=0 exec node bench/publish.ts "$@"

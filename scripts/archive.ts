@@ -9,8 +9,10 @@ import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { packTar } from 'modern-tar';
 import { type OutputAsset, type Plugin, type RollupOptions, rollup } from 'rollup';
+import manifest from '../package.json' with { type: 'json' };
 import { STAMP_DIRECTORY } from '../src/app/cli/challenge/data-directory.ts';
-import { glibcVersion, isRecentGlibc, librariesOf, nodeBinary, stripped } from './native.ts';
+import { glibcVersion, isRecentGlibc, librariesOf, stripped } from './native.ts';
+import { fetchRuntime, RUNTIME } from './runtime.ts';
 import { archiveRuntime, type Component, componentsIn, isGlibc, SBOM_FILE, sbomOf } from './sbom.ts';
 
 export interface Entry {
@@ -42,7 +44,7 @@ const SKELETON = join(root, 'challenge-skel/challenge');
 /** A fixed modification time keeps the archive reproducible. */
 const MTIME = new Date('2026-01-01T00:00:00Z');
 
-/** The archive includes this machine's Node.js and C library. */
+/** The build runs the archive's Node.js and its loader, to learn what they contain and need. */
 export const CAN_BUILD_ARCHIVE = process.platform === 'linux' && process.arch === 'x64';
 
 /** Writes `target` atomically, so concurrent builds are safe. Returns the SBOM that the archive includes. */
@@ -116,22 +118,23 @@ function asset({ fileName, source }: OutputAsset): Uint8Array | string {
 }
 
 async function native(): Promise<Part & { readonly glibc: string }> {
-  const binary = nodeBinary();
+  const runtime = await fetchRuntime();
+  const binary = join(runtime, 'bin/node');
   const addon = fileURLToPath(import.meta.resolve('@lmdb/lmdb-linux-x64/node.napi.glibc.node'));
-  const libraries = await librariesOf([binary, addon]);
+  const libraries = await librariesOf([binary, addon], [RUNTIME.version, manifest.devDependencies.lmdb]);
   // conda-forge's GCC libraries have over 20 MB of debug information.
   for (const [name, content] of libraries) if (!isGlibc(name)) libraries.set(name, stripped(content));
   const glibc = glibcVersion(libraries.get('libc.so.6') as Buffer);
   const entries = [
     { path: 'lib/node', content: stripped(await readFile(binary)), executable: true },
-    { path: 'licenses/node', content: await readFile(join(binary, '../../LICENSE')) },
+    { path: 'licenses/node', content: await readFile(join(runtime, 'LICENSE')) },
     ...[...libraries].map(([name, content]) => ({
       path: `lib/${name}`,
       content,
       executable: name.startsWith('ld-'),
     })),
   ];
-  return { entries, components: archiveRuntime(libraries, glibc), glibc };
+  return { entries, components: archiveRuntime(runtime, libraries, glibc), glibc };
 }
 
 /** Adds what a recent glibc needs to the README, and warns of it. */

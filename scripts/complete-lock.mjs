@@ -10,8 +10,8 @@
 // other platforms. It also removes download URLs, which may point to a mirror. npm then uses its configured registry,
 // and still verifies the integrity hashes.
 //
-// Finally, it hides the packages' install scripts from npm. None is needed, and on slim images the installed Node.js only
-// runs with native/env.sh. `ignore-scripts` in .npmrc would also keep `npm pack` from building the package.
+// Finally, it hides the packages' install scripts from npm, because none is needed. `ignore-scripts` in .npmrc would also keep
+// `npm pack` from building the package.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 
@@ -43,7 +43,7 @@ function stub(name, version, parent) {
 const lock = JSON.parse(readFileSync(LOCK, 'utf8'));
 const added = [];
 for (const [path, parent] of Object.entries(lock.packages)) {
-  if (!parent.link) delete parent.resolved;
+  delete parent.resolved;
   delete parent.hasInstallScript;
   // Otherwise npm would compile it with node-gyp. `npm install` drops this mark, so package.json denies these under
   // `allowScripts` too, which npm reads from 11.16 on.

@@ -16,15 +16,15 @@ function repositoryOf(source: string): object | undefined {
   return { type: 'git', url: `git+${server}/${name}.git`, directory: relative(root, source) || undefined };
 }
 
-/** Packs the built package in `source`, except the `exclude` entries of its `files`. Returns the tarball's path in `target`. */
-export function pack(source: string, target: string, exclude: readonly string[] = []): string {
+/** Packs the built package in `source`. Returns the tarball's path in `target`. */
+export function pack(source: string, target: string): string {
   const { scripts, devDependencies, overrides, allowScripts, ...manifest } = JSON.parse(
     readFileSync(join(source, 'package.json'), 'utf8'),
   );
   // npm takes the version from package.json, and editing that would make the checkout dirty.
   const copy = mkdtempSync(join(tmpdir(), 'quorate-pack-'));
   try {
-    const files = [...manifest.files, 'README.md', 'LICENSE'].filter((path) => !exclude.includes(path));
+    const files = [...manifest.files, 'README.md', 'LICENSE'];
     for (const path of globSync(files, { cwd: source }))
       cpSync(join(source, path), join(copy, path), { recursive: true, dereference: true });
     const stamped = { ...manifest, version: PACKAGE_VERSION, repository: repositoryOf(source) };

@@ -9,7 +9,7 @@ import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildArchive, CAN_BUILD_ARCHIVE, type Entry, skeleton } from './archive.ts';
 import { PACKAGE_VERSION, pack } from './pack.ts';
-import { componentsIn, npmRuntime, SBOM_FILE, sbomOf } from './sbom.ts';
+import { componentsIn, optionalPackages, SBOM_FILE, sbomOf } from './sbom.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const client = join(root, 'clients/js');
@@ -58,7 +58,10 @@ npm(root, 'run', 'build');
 npm(client, 'run', 'prepack');
 for (const directory of [root, client]) pack(directory, target);
 const bundled = componentsIn(await readFile(join(root, 'dist', SBOM_FILE), 'utf8'));
-await writeFile(join(target, `quorate-${PACKAGE_VERSION}.cdx.json`), sbomOf([...bundled, ...npmRuntime()]));
+await writeFile(
+  join(target, `quorate-${PACKAGE_VERSION}.cdx.json`),
+  sbomOf([...bundled, ...optionalPackages()]),
+);
 if (CAN_BUILD_ARCHIVE) {
   const contents = { folder, input: 'src/app/main.ts', files: await files() };
   const sbom = await buildArchive(join(target, `${folder}.tar.gz`), contents);

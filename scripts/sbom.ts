@@ -5,11 +5,10 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };
 import { BUILD } from '../src/base/observe/build.ts';
-import { nodeBinary } from './native.ts';
 
 export const SBOM_FILE = 'sbom.cdx.json';
 
@@ -26,10 +25,12 @@ export interface Component {
   readonly components?: readonly Component[];
 }
 
-const NATIVE = join(import.meta.dirname, '../native');
-
-/** What a package's binaries contain, by package name. `directory` is where the package is installed. */
+/** The other software that a package contains, by package name. `directory` is where the package is installed. */
 const COMPILED_IN: Readonly<Record<string, (directory: string) => Component[]>> = {
+  koa: (directory) =>
+    globSync('*', { cwd: join(directory, 'lib/node_modules') })
+      .sort()
+      .map((name) => library(name, 'MIT')),
   lmdb: (directory) => [
     library('LMDB', 'OLDAP-2.8', versionIn(directory, 'lmdb/libraries/liblmdb/lmdb.h', 'MDB')),
     library('LZ4', 'BSD-2-Clause', versionIn(directory, 'lz4/lib/lz4.h', 'LZ4')),
@@ -72,37 +73,35 @@ export function installedPackage(directory: string): Component {
   };
 }
 
-/** What the npm package has besides the bundle: Node.js, a shared library, and the binaries that npm installs with it. */
-export function npmRuntime(): Component[] {
-  const optional = Object.entries(manifest.optionalDependencies).map(
+/** What the npm package has besides the bundle: the binaries that npm installs with it. */
+export function optionalPackages(): Component[] {
+  return Object.entries(manifest.optionalDependencies).map(
     ([name, version]): Component => ({ ...npmPackage(name, version), scope: 'optional' }),
   );
-  return [
-    ...optional,
-    nodeRuntime(),
-    sharedLibrary(['libatomic.so.1', readFileSync(join(NATIVE, 'libatomic.so.1'))]),
-  ];
 }
 
-/** The Node.js that we ship. */
-function nodeRuntime(): Component {
-  const binary = nodeBinary();
+/** Describes the Node.js whose npm package is in `directory`. */
+function nodeRuntime(directory: string): Component {
   const script = 'JSON.stringify(process.versions)';
-  const output = execFileSync(binary, ['--print', script], { env: { LD_LIBRARY_PATH: NATIVE } });
+  const output = execFileSync(join(directory, 'bin/node'), ['--print', script], { env: {} });
   const versions: Record<string, string> = JSON.parse(output.toString());
   // `modules` and `napi` are ABI numbers. A library that was left out of the build has an empty version.
   const components = Object.entries(versions)
     .filter(([name, version]) => !['node', 'modules', 'napi'].includes(name) && version !== '')
     .map(([name, version]): Component => ({ type: 'library', name, version }));
-  const installed = installedPackage(dirname(dirname(binary)));
+  const installed = installedPackage(directory);
   return { ...installed, type: 'platform', name: 'Node.js', components };
 }
 
-/** What an archive has besides the bundle: Node.js, and these shared libraries, by file name. `glibc` is a version. */
-export function archiveRuntime(libraries: ReadonlyMap<string, Buffer>, glibc: string): Component[] {
+/** What an archive has besides the bundle: the Node.js in `runtime`, and these shared libraries, by file name. `glibc` is a version. */
+export function archiveRuntime(
+  runtime: string,
+  libraries: ReadonlyMap<string, Buffer>,
+  glibc: string,
+): Component[] {
   const all = [...libraries].map(sharedLibrary);
   return [
-    nodeRuntime(),
+    nodeRuntime(runtime),
     { ...library('glibc', 'LGPL-2.1-or-later', glibc), components: all.filter(({ name }) => isGlibc(name)) },
     ...all.filter(({ name }) => !isGlibc(name)),
   ];

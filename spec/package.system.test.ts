@@ -1,4 +1,4 @@
-/** The npm package: the bundle, its own Node.js, and the launcher. */
+/** The npm package: the bundle and the launcher. */
 import { execFile, spawnSync } from 'node:child_process';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,19 +9,17 @@ import { type OutputOptions, type RollupOptions, rollup } from 'rollup';
 import manifest from '../package.json' with { type: 'json' };
 import { PACKAGE_VERSION, pack } from '../scripts/pack.ts';
 import { componentsIn } from '../scripts/sbom.ts';
-import { runtimeOf } from '../src/app/server/installation.ts';
+import { findRuntime } from '../src/app/server/installation.ts';
 import { startChild } from '../src/app/server/parent.ts';
 import { BUILD } from '../src/base/observe/build.ts';
-import { bundle, hasArtifact } from '../testbed/built.ts';
+import { bundle, SOURCE_LAUNCHER } from '../testbed/built.ts';
 import { freePorts, grpcFlags, NodeProcess } from '../testbed/cluster/processes.ts';
 import { GrpcClient, hit } from '../testbed/grpc-client.ts';
 import { connectRaw } from './base/net/raw-client.ts';
-import { needing } from './needs.ts';
-import { OLD_NODE, testOldNodeError, withOldNode } from './old-node.ts';
+import { needing, programs } from './needs.ts';
 import { command } from './protocols/resp/harness.ts';
 
 const execute = promisify(execFile);
-const onLinux = needing({ 'Linux x64': hasArtifact }, test);
 
 const root = join(import.meta.dirname, '..');
 const directory = await mkdtemp(join(tmpdir(), 'quorate-package-'));
@@ -33,9 +31,7 @@ const program = join(home, 'dist/quorate.mjs');
 test.before(async () => {
   bundle();
   Object.assign(process.env, { GITHUB_SERVER_URL: 'https://github.com', GITHUB_REPOSITORY: 'Owner/name' });
-  // Compressing Node.js takes too long. `npm run test:consumers` installs the real tarball.
-  await execute('tar', ['-xzf', pack(root, directory, ['dist/runtime']), '-C', directory]);
-  await symlink(join(root, 'dist/runtime'), join(home, 'dist/runtime'));
+  await execute('tar', ['-xzf', pack(root, directory), '-C', directory]);
   await mkdir(join(home, 'node_modules'));
   await symlink(join(root, 'node_modules/@lmdb'), join(home, 'node_modules/@lmdb'));
   await cp(join(root, 'spec/consumers/project'), application, { recursive: true });
@@ -43,8 +39,6 @@ test.before(async () => {
   await symlink(home, join(application, 'node_modules/quorate'));
 });
 test.after.always(() => rm(directory, { recursive: true, force: true }));
-
-testOldNodeError('the package', () => program);
 
 test("the package has the operator's pages, to which errors point", async (t) => {
   t.deepEqual(await readdir(join(home, 'docs')), ['operate']);
@@ -56,11 +50,9 @@ test('the package contains only what users need', async (t) => {
     'LICENSE',
     'README.md',
     'bin',
-    'challenge-skel',
     'dist',
     'docs',
     'examples',
-    'native',
     'node_modules',
     'package.json',
   ]);
@@ -71,7 +63,6 @@ test('the package contains only what users need', async (t) => {
     'embedded.mjs',
     'licenses.txt',
     'quorate.mjs',
-    'runtime',
     'server',
     'server.cjs',
     'server.mjs',
@@ -164,23 +155,37 @@ async function copyOfDist(name: string): Promise<string> {
   return join(directory, name, 'dist');
 }
 
-withOldNode(
-  `startNode rejects if there is no Node.js that can run a node (needs an old ${OLD_NODE})`,
-  async (t) => {
-    const cwd = await copyOfDist('no-runtime');
-    await rm(join(cwd, 'runtime'));
-    const { stdout } = await execute(OLD_NODE, failedStart('quorate/server'), { cwd });
-    t.regex(stdout, /^unsupported-platform quorate\/server needs Node\.js 26\.0\.0 or newer, this is v\d/);
-  },
-);
+test('the command and quorate/server both say that Node.js is too old', (t) => {
+  const pretend = "data:text/javascript,Object.defineProperty(process, 'version', { value: 'v24.9.0' })";
+  const run = (...args: string[]) =>
+    spawnSync(process.execPath, ['--import', pretend, ...args], { cwd: home, encoding: 'utf8' });
+  const message =
+    'Quorate needs Node.js 26 or newer, but this is v24.9.0. Install it from https://nodejs.org\n';
+  for (const file of [program, SOURCE_LAUNCHER])
+    t.like(run(file, '--version'), { status: 1, stderr: message });
+  t.is(run(...failedStart('quorate/server')).stdout, `unsupported-platform ${message}`);
+});
 
-needing({ 'Linux x64': hasArtifact }, withOldNode)(
-  "CommonJS starts a node on the package's own Node.js",
-  async (t) => {
-    const script = `require('./scenario.cjs')(require('quorate/server'), require('quorate')).then(console.log)`;
-    t.is((await execute(OLD_NODE, ['--eval', script], { cwd: application, env: {} })).stdout, 'ok\n');
-  },
-);
+for (const [name, ...flags] of [['bun'], ['deno', 'run', '--allow-all']] as const)
+  needing(programs(name), test)(
+    `under ${name}, startNode runs the nodes on the Node.js in PATH`,
+    async (t) => {
+      const path = (await execute('sh', ['-c', `command -v ${name}`])).stdout.trim();
+      await writeFile(
+        join(application, `${name}.mjs`),
+        `import * as client from 'quorate';
+      import * as server from 'quorate/server';
+      import scenario from './scenario.cjs';
+      console.log(await scenario(server, client));`,
+      );
+      const run = (PATH = '') =>
+        execute(path, [...flags, `${name}.mjs`], { cwd: application, env: { PATH, HOME: directory } });
+      t.is((await run(process.env.PATH)).stdout, 'ok\n');
+      await t.throwsAsync(run(directory), {
+        message: /Quorate needs Node\.js 26 or newer, but PATH has none/,
+      });
+    },
+  );
 
 test('a bundled quorate/server uses the installed package, or says that it is missing', async (t) => {
   const build = await rollup({ input: join(home, 'dist/server.mjs'), external: /^node:/ });
@@ -197,7 +202,6 @@ test("the package has the build's version, and adds only quorate to a project's 
   const { packages } = JSON.parse(await readFile(join(root, 'package-lock.json'), 'utf8'));
   t.like(packed, { version: PACKAGE_VERSION, engines: { node: '>=26' }, scripts: undefined });
   t.deepEqual(Object.keys(packed.bin), ['quorate']);
-  t.true(packed.files.includes('dist/runtime'));
   for (const name of Object.keys({ ...packed.dependencies, ...packed.optionalDependencies }))
     t.like(
       packages[`node_modules/${name}`],
@@ -221,6 +225,7 @@ test('the SBOM lists the bundled packages and their native code, and no test dep
   });
   t.like(named('lmdb'), { version: lmdb, components: [{ name: 'LMDB' }, { name: 'LZ4' }] });
   t.like(named('wasmoon-lua5.1'), { components: [{ name: 'Lua' }] });
+  t.true(named('koa')?.components?.some(({ name }) => name === 'fresh'));
   t.truthy(named('koa-compose'), 'a transitive dependency');
   for (const name of ['ava', 'fastify', 'rollup']) t.is(named(name), undefined);
 });
@@ -269,15 +274,10 @@ test('the Kubernetes manifests use the image of this version', async (t) => {
   t.deepEqual(images, Array(3).fill(`quorate:${manifest.version}`));
 });
 
-onLinux('quorate uses its own Node.js and libatomic.so.1, even when started through a symlink', async (t) => {
+test('quorate finds its package when it is started through a symlink', async (t) => {
   const link = join(directory, 'quorate');
   await symlink('package/bin/quorate', link);
-  const report = 'data:text/javascript,console.log(process.version,process.report.getReport().sharedObjects)';
-  const env = { PATH: '/usr/bin:/bin', NODE_OPTIONS: `--import=${report}` };
-  const { stdout } = await execute(link, ['--version'], { env });
-  t.true(stdout.startsWith(`${process.version} `), stdout);
-  t.true(stdout.includes(`'${home}/native/libatomic.so.1'`), stdout);
-  t.true(stdout.endsWith(`\n${BUILD.version}\n`), stdout);
+  t.is((await execute(link, ['--version'])).stdout, `${BUILD.version}\n`);
 });
 
 test('quorate explains the requirements if it cannot load LMDB', async (t) => {
@@ -292,7 +292,7 @@ test('quorate explains the requirements if it cannot load LMDB', async (t) => {
   );
   const { stdout } = await execute(process.execPath, failedStart('./server.mjs'), { cwd: other });
   t.regex(stdout, /^unsupported-platform cannot load LMDB on /);
-  await t.throwsAsync(startChild(runtimeOf(home), join(other, 'child.mjs'), {}), {
+  await t.throwsAsync(startChild(findRuntime(), join(other, 'child.mjs'), {}), {
     code: 'unsupported-platform',
   });
 });

@@ -3,10 +3,9 @@ import module from 'node:module';
 import { basename, join } from 'node:path';
 
 // This file must run on old versions of Node.js, so that they can report that they are too old.
-if (Number.parseInt(process.versions.node, 10) < 26) {
+if (Number.parseInt(process.version.slice(1), 10) < 26) {
   console.error(
-    `quorate needs Node.js 26 or newer, this is ${process.version}. On Linux x64 with glibc, bin/quorate uses ` +
-      'its own. Elsewhere, install it from https://nodejs.org',
+    `Quorate needs Node.js 26 or newer, but this is ${process.version}. Install it from https://nodejs.org`,
   );
   process.exit(1);
 }

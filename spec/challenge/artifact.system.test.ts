@@ -211,6 +211,15 @@ isolated(
   },
 );
 
+isolated('the node knows time zones without the files of a host', async (t, chroot) => {
+  const network = await chroot.network();
+  await start(chroot, network, '1');
+  await configure(network);
+  const addIn = (zone: string) => network.request('POST', `/counter/a?limit=9/month&zone=${zone}`, '5');
+  t.like(await addIn('Asia/Kathmandu'), { status: 200, body: '5' });
+  t.like(await addIn('Asia/Atlantis'), { status: 400 });
+});
+
 isolated('the node runs Lua scripts', async (t, chroot) => {
   const network = await chroot.network();
   await chroot.spawn(network, [EXECUTABLE, '1', '--redis', '127.0.0.1:6379']).live();

@@ -34,8 +34,7 @@ test.after.always(() => rm(parent, { recursive: true }));
 
 /** Runs a command in the user's project, without the npm settings of this repository and without a registry. */
 function shell(command: string) {
-  const { PATH, LD_LIBRARY_PATH } = process.env;
-  const env = { PATH, LD_LIBRARY_PATH, HOME: parent, npm_config_offline: 'true' };
+  const env = { PATH: process.env.PATH, HOME: parent, npm_config_offline: 'true' };
   return run('sh', ['-ec', command], { cwd: directory, env });
 }
 
@@ -47,7 +46,6 @@ test.before(async () => {
     'clients/js/build.mjs',
     'clients/js/package.json',
     'clients/js/tsconfig.json',
-    'native/env.sh',
     'package.json',
     'scripts/pack.ts',
     'src/base/observe/build.ts',

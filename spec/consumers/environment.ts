@@ -1,8 +1,6 @@
-/** A user's environment: without what `npm run` has added, such as this repository's tools and its .npmrc, which hides warnings. */
+/** A user's environment: without what `npm run` has added, such as this repository's tools and its .npmrc. */
 export const USER_ENV = {
-  ...Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !/^(npm_|NODE$|LD_LIBRARY)/.test(name)),
-  ),
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(npm_|NODE$)/.test(name))),
   PATH: process.env.PATH?.split(':')
     .filter((path) => !path.includes('node_modules'))
     .join(':'),

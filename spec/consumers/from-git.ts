@@ -3,10 +3,11 @@
  * clone. Each package must then run a cluster and count, after the clone is gone. It downloads the dependencies.
  */
 import assert from 'node:assert/strict';
-import { execFileSync, type StdioOptions } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { USER_ENV } from './environment.ts';
 
 const APPLICATION = `
@@ -25,47 +26,49 @@ const APPLICATION = `
     await server.stop();
   }`;
 
+/** Far less than a copy of Node.js would take. */
+const MAX_MEGABYTES = 40;
+
 const directory = mkdtempSync(join(tmpdir(), 'quorate-from-git-'));
 const clone = join(directory, 'clone');
 
-function run(cwd: string, program: string, ...args: readonly string[]): string {
+async function run(cwd: string, program: string, ...args: readonly string[]): Promise<string> {
   const env = { ...USER_ENV, npm_config_prefer_offline: 'true', npm_config_audit: 'false' };
-  const stdio: StdioOptions = ['ignore', 'pipe', 'inherit'];
-  return execFileSync(program, args, { cwd, env, stdio, encoding: 'utf8', timeout: 900_000 }).trim();
+  return (await promisify(execFile)(program, args, { cwd, env, timeout: 900_000 })).stdout.trim();
 }
 
 /** Returns a new project that has installed `source`. */
-function install(name: string, source: string): string {
+async function install(name: string, source: string): Promise<string> {
   const project = join(directory, name);
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), '{ "private": true }');
   writeFileSync(join(project, 'app.mjs'), APPLICATION);
-  run(project, 'npm', 'install', source);
+  await run(project, 'npm', 'install', source);
+  return project;
+}
+
+async function installPacked(): Promise<string> {
+  const project = await install('packed', join(clone, await run(clone, 'npm', 'pack')));
+  rmSync(join(clone, 'dist'), { recursive: true });
+  await run(clone, 'npm', 'install');
+  assert(!existsSync(join(clone, 'dist')), 'installing the dependencies must not build the package');
+  assert(!existsSync(join(clone, 'node_modules/.bin/node')), 'no dependency may bring its own Node.js');
   return project;
 }
 
 try {
-  run(
-    directory,
-    'git',
-    '-c',
-    'advice.detachedHead=false',
-    'clone',
-    '--quiet',
-    join(import.meta.dirname, '../..'),
-    clone,
-  );
-  const fromGit = install('from-git', `git+file://${clone}`);
-  const packed = install('packed', join(clone, run(clone, 'npm', 'pack')));
-
-  rmSync(join(clone, 'dist'), { recursive: true });
-  run(clone, 'npm', 'install');
-  assert(!existsSync(join(clone, 'dist')), 'installing the dependencies must not build the package');
+  await run(directory, 'git', 'clone', join(import.meta.dirname, '../..'), clone);
+  const installs = [install('from-git', `git+file://${clone}`), installPacked()];
+  // If one fails, the other must end before its directory is deleted.
+  await Promise.allSettled(installs);
+  const projects = await Promise.all(installs);
   rmSync(clone, { recursive: true });
 
-  for (const project of [fromGit, packed]) {
-    assert.equal(run(project, 'node', 'app.mjs'), '7');
-    console.log(`ok ${project}`);
+  for (const project of projects) {
+    assert.equal(await run(project, 'node', 'app.mjs'), '7');
+    const [megabytes] = (await run(project, 'du', '-sm', 'node_modules')).split('\t');
+    assert(Number(megabytes) < MAX_MEGABYTES, `${project} has installed ${megabytes} MB`);
+    console.log(`ok ${project}: ${megabytes} MB`);
   }
 } finally {
   rmSync(directory, { recursive: true, force: true });

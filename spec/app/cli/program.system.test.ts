@@ -6,9 +6,8 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { BUILD } from '../../../src/base/observe/build.ts';
 import { MALLOC_SETTINGS } from '../../../src/base/runtime/node-command.ts';
-import { LAUNCHER, SOURCE_LAUNCHER } from '../../../testbed/built.ts';
+import { LAUNCHER } from '../../../testbed/built.ts';
 import { eventually, freePorts, NodeProcess } from '../../../testbed/cluster/processes.ts';
-import { testOldNodeError } from '../../old-node.ts';
 
 async function run(args: readonly string[], environment: Readonly<Record<string, string>> = {}) {
   const child = spawn(process.execPath, [LAUNCHER, ...args], { env: { ...process.env, ...environment } });
@@ -30,8 +29,6 @@ test('the shell launchers pass MALLOC_SETTINGS to Node.js', async (t) => {
     t.regex(text, /ulimit -v.*\n +set -- --disable-wasm-trap-handler /, path);
   }
 });
-
-testOldNodeError('the launcher', () => SOURCE_LAUNCHER);
 
 test('--version prints the version, and start --help lists options with their environment variables', async (t) => {
   t.deepEqual(await run(['--version']), { code: 0, output: `${BUILD.version}\n` });

@@ -1,7 +1,7 @@
 /** Uses every part of `quorate/server` that needs a file of its own. It imports nothing, so that any tool can load it. */
 module.exports = async function scenario({ startNode }, { OutOfBounds, Quorate }) {
   const [{ connect }, http2, { once }, assert] = ['net', 'http2', 'events', 'assert'].map(
-    process.getBuiltinModule ?? module.require.bind(module),
+    process.getBuiltinModule,
   );
   const log = [];
   const server = await startNode({

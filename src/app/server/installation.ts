@@ -1,15 +1,11 @@
 /** Finds the installed `quorate` package, and a Node.js that can run it. */
-import { existsSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Server, ServerOptions } from './types.ts';
 
-/** The oldest Node.js that can run a node. src/quorate.mjs can't import TypeScript, so it has its own check. */
-export const OLDEST_NODE = '26.0.0';
-
 interface Package {
-  readonly home: string;
   readonly pathOf: (module: 'child' | 'embedded') => string;
   /** The package's own `quorate/server`, if this is a bundled copy, whose version may differ. */
   readonly original: { startNode(options: ServerOptions): Promise<Server> } | null;
@@ -38,36 +34,39 @@ export function findPackage(): Package {
   const directory = dirname(file);
   const isSource = directory === join(home, 'src/app/server');
   return {
-    home,
     pathOf: (module) => join(directory, `${module}.${isSource ? 'ts' : 'mjs'}`),
     original: isSource || directory === join(home, 'dist') ? null : load(join(home, 'dist/server.cjs')),
   };
 }
 
 /** Bun and Deno report a version of Node.js, but lack the internals that a node relies on. */
-function isSupportedNode(): boolean {
-  const { node, bun, deno } = process.versions;
-  return (bun ?? deno) === undefined && node.localeCompare(OLDEST_NODE, 'en', { numeric: true }) >= 0;
+function isNode(): boolean {
+  return (process.versions.bun ?? process.versions.deno) === undefined;
 }
 
 /** Jest runs tests in a `node:vm` context, which has its own global classes and can't import ES modules. */
 export function canRunInProcess(): boolean {
-  return isSupportedNode() && fileURLToPath instanceof Function;
+  return isNode() && fileURLToPath instanceof Function;
 }
 
-/** The Node.js for a child process. Throws an error with the code `unsupported-platform` if there is none. */
-export function runtimeOf(home: string): Runtime {
+/**
+ * The Node.js that runs the nodes: this one, or under Bun and Deno, the one in PATH. Throws an error with the code
+ * `unsupported-platform` if it is missing or too old.
+ */
+export function findRuntime(): Runtime {
   // The application's loaders and debugger are not meant for the child, except for Yarn's, which finds LMDB.
   const env = { ...process.env, ...(process.versions.pnp === undefined && { NODE_OPTIONS: '' }) };
-  if (isSupportedNode()) return { path: process.execPath, env };
-  // Keep this in step with bin/quorate.
-  const path = join(home, 'dist/runtime/node');
-  if (process.arch === 'x64' && existsSync('/lib64/ld-linux-x86-64.so.2') && existsSync(path)) {
-    const libraries = [join(home, 'native'), process.env.LD_LIBRARY_PATH].filter(Boolean);
-    return { path, env: { ...env, LD_LIBRARY_PATH: libraries.join(':') } };
-  }
-  const message =
-    `quorate/server needs Node.js ${OLDEST_NODE} or newer, this is ${process.version}. The package includes one only for ` +
-    'Linux x64 with glibc. Install it from https://nodejs.org';
+  const path = isNode() ? process.execPath : 'node';
+  const version = isNode() ? process.version : versionOf({ path, env });
+  if (Number.parseInt(version.slice(1), 10) >= 26) return { path, env };
+  const found = isNode() ? `this is ${version}` : `PATH has ${version || 'none'}`;
+  // src/quorate.mjs has the same message, because an old Node.js can't import TypeScript.
+  const message = `Quorate needs Node.js 26 or newer, but ${found}. Install it from https://nodejs.org`;
   throw Object.assign(new Error(message), { code: 'unsupported-platform' });
+}
+
+/** Empty unless the program is Node.js. `bun run` can put a `node` in PATH that is really Bun. */
+function versionOf({ path, env }: Runtime): string {
+  const script = 'console.log(process.versions.bun || process.versions.deno ? "" : process.version)';
+  return spawnSync(path, ['--eval', script], { env, encoding: 'utf8' }).stdout?.trim() ?? '';
 }
