@@ -24,7 +24,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: restore
-          image: quorate:3.0.0
+          image: quorate:4.0.0
           # Options of `quorate restore`, such as ["--at=2027-02-01T09:30:00Z", "--cluster=7015d3df", "--advance=ids/=1000000"].
           args: []
           command:

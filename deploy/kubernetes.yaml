@@ -129,7 +129,7 @@ spec:
       terminationGracePeriodSeconds: 15
       containers:
         - name: quorate
-          image: quorate:3.0.0
+          image: quorate:4.0.0
           # QUORATE_BACKUP, and the bucket's credentials. It can also set AWS_REGION, AWS_ENDPOINT_URL and QUORATE_BACKUP_RETENTION.
           envFrom:
             - secretRef:
@@ -249,7 +249,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: bootstrap
-      image: quorate:3.0.0
+      image: quorate:4.0.0
       env:
         - name: QUORATE_TOKEN
           valueFrom:
