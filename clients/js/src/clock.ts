@@ -15,6 +15,9 @@ export interface Clock {
   clear(timer: Timer | null | undefined): void;
 }
 
+/** The key under which a client has its clock. It is the same in every copy of the client, for the reason that brand.ts gives. */
+export const CLOCK = Symbol.for('quorate@1.clock');
+
 /** An application's test may mock only one kind of timer, and the `clearTimeout` of a mock can't cancel a real interval. */
 class Interval {
   readonly #id: ReturnType<typeof setInterval>;

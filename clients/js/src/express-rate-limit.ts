@@ -2,7 +2,7 @@
 
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
 import { brand } from './brand.ts';
-import { type Clock, SYSTEM_CLOCK } from './clock.ts';
+import { CLOCK, type Clock, SYSTEM_CLOCK } from './clock.ts';
 import { counterName } from './counter-name.ts';
 import { type Entry, OutOfBounds, type Quorate } from './quorate.ts';
 
@@ -27,7 +27,7 @@ export class QuorateStore implements Store {
 
   constructor(quorate: Quorate, { prefix = 'rate-limit/', idempotent = false }: QuorateStoreOptions = {}) {
     // The published type has no clock, so an application's stub of the client has none either.
-    this.#clock = quorate.clock ?? SYSTEM_CLOCK;
+    this.#clock = quorate[CLOCK] ?? SYSTEM_CLOCK;
     this.#quorate = quorate;
     this.prefix = prefix;
     this.#key = idempotent ? undefined : null;

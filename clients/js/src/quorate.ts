@@ -35,7 +35,7 @@ import {
   followChanges,
   readChanges,
 } from './changes.ts';
-import { type Clock, SYSTEM_CLOCK } from './clock.ts';
+import { CLOCK, type Clock, SYSTEM_CLOCK } from './clock.ts';
 import {
   type Change,
   type Credits,
@@ -277,7 +277,7 @@ export class Quorate {
   }
 
   /** @internal For the adapters. */
-  get clock(): Clock {
+  get [CLOCK](): Clock {
     return this.#nodes.clock;
   }
 
