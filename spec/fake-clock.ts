@@ -70,6 +70,12 @@ export class FakeClock implements Clock {
     while (this.#fireNext(end));
   }
 
+  /** Lets `ms` pass as it does while a process is stopped or its event loop is blocked. The timers that become due fire late, at the next `advance`. */
+  freeze(ms: number): void {
+    this.#wall.now += ms;
+    this.#monotonic += ms;
+  }
+
   /** Moves to the next timer and fires it. If none is due by `end`, moves there and returns false. */
   #fireNext(end: number): boolean {
     let [next, at]: [FakeTimer | null, number] = [null, end];
