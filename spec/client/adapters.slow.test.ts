@@ -1,29 +1,36 @@
 import { deepStrictEqual } from 'node:assert';
 import { once } from 'node:events';
+import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
-import express from 'express';
-import { rateLimit } from 'express-rate-limit';
+import express, { type RequestHandler } from 'express';
+import { type AugmentedRequest, rateLimit } from 'express-rate-limit';
 import * as fc from 'fast-check';
 import { type RateLimiterAbstract, RateLimiterMemory, RateLimiterRes } from 'rate-limiter-flexible';
 import { QuorateStore } from '../../clients/js/src/express-rate-limit.ts';
-import { Quorate, Unknown } from '../../clients/js/src/quorate.ts';
+import { Unknown } from '../../clients/js/src/quorate.ts';
 import { RateLimiterQuorate } from '../../clients/js/src/rate-limiter-flexible.ts';
-import { FakeCluster, type Fault } from './fake-cluster.ts';
-
-const clientOf = (nodes: readonly string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 5_000 });
+import { START_TIME } from '../fake-clock.ts';
+import { FakeCluster, type Fault, NO_TIMEOUTS } from './fake-cluster.ts';
+import { clientOf } from './idle-clock.ts';
 
 test('express-rate-limit: two processes on different nodes admit exactly the limit', async (t) => {
   const { urls } = await FakeCluster.start(t);
+  // The library derives its headers from this and the real time.
+  const resetTimes: number[] = [];
+  const record: RequestHandler = (request, response) => {
+    resetTimes.push(Number((request as AugmentedRequest).rateLimit?.resetTime));
+    response.end();
+  };
   const sites = await Promise.all(
     urls.slice(0, 2).map(async (url) => {
       const app = express();
-      const store = new QuorateStore(clientOf([url]));
-      app.use(
-        rateLimit({ windowMs: 60_000, limit: 5, store, standardHeaders: 'draft-6', legacyHeaders: false }),
-      );
-      app.get('/', (_, response) => void response.send('hello'));
-      const server = app.listen(0, '127.0.0.1');
+      const store = new QuorateStore(clientOf(t, [url]));
+      const handler: RequestHandler = (request, response, next) =>
+        record(request, response.status(429), next);
+      app.use(rateLimit({ windowMs: 60_000, limit: 5, store, handler }));
+      app.get('/', record);
+      const server = createServer(NO_TIMEOUTS, app).listen(0, '127.0.0.1');
       t.teardown(() => server.close().closeAllConnections());
       await once(server, 'listening');
       return `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
@@ -32,15 +39,12 @@ test('express-rate-limit: two processes on different nodes admit exactly the lim
   const responses = await Promise.all([...sites, ...sites, ...sites, ...sites].map((site) => fetch(site)));
   const statuses = responses.map(({ status }) => status).sort();
   t.deepEqual(statuses, [...Array(5).fill(200), ...Array(3).fill(429)]);
-  for (const { headers } of responses) {
-    const reset = Number(headers.get('RateLimit-Reset'));
-    t.true(reset > 50 && reset <= 60, `${reset}`);
-  }
+  t.deepEqual(resetTimes, Array(8).fill(START_TIME + 60_000));
 });
 
 test('express-rate-limit: hits can be refunded, read and reset', async (t) => {
   const { urls } = await FakeCluster.start(t, 1);
-  const store = new QuorateStore(clientOf(urls), { prefix: 'login/' });
+  const store = new QuorateStore(clientOf(t, urls), { prefix: 'login/' });
   store.init({ windowMs: 60_000 });
   t.is(await store.get('me'), undefined);
   await store.decrement('me');
@@ -50,9 +54,8 @@ test('express-rate-limit: hits can be refunded, read and reset', async (t) => {
   await store.decrement('me');
   const info = await store.get('me');
   t.is(info?.totalHits, 1);
-  const left = Number(info?.resetTime) - Date.now();
-  t.true(left > 50_000 && left <= 60_000, `${left}`);
-  t.is(await clientOf(urls).value('login/me'), 1n);
+  t.is(Number(info?.resetTime), START_TIME + 60_000);
+  t.is(await clientOf(t, urls).value('login/me'), 1n);
   await store.resetKey('me');
   t.is(await store.get('me'), undefined);
 });
@@ -60,7 +63,7 @@ test('express-rate-limit: hits can be refunded, read and reset', async (t) => {
 test('rate-limiter-flexible: two processes on different nodes consume exactly the available points', async (t) => {
   const { urls } = await FakeCluster.start(t);
   const limiters = urls.slice(0, 2).map((url) => {
-    return new RateLimiterQuorate({ storeClient: clientOf([url]), points: 5, duration: 60 });
+    return new RateLimiterQuorate({ storeClient: clientOf(t, [url]), points: 5, duration: 60 });
   });
   const all = [...limiters, ...limiters, ...limiters, ...limiters];
   const results = await Promise.allSettled(all.map((limiter) => limiter.consume('me')));
@@ -79,7 +82,7 @@ test('rate-limiter-flexible: two processes on different nodes consume exactly th
 test('rate-limiter-flexible: get, penalty, reward, set, block and delete work', async (t) => {
   const { urls } = await FakeCluster.start(t, 1);
   const limiter = new RateLimiterQuorate({
-    storeClient: clientOf(urls),
+    storeClient: clientOf(t, urls),
     points: 5,
     duration: 60,
     keyPrefix: 'api',
@@ -100,14 +103,14 @@ test('rate-limiter-flexible: get, penalty, reward, set, block and delete work', 
   t.true(await limiter.delete('me'));
   await limiter.set('me', 2, 0);
   t.is((await limiter.get('me'))?.msBeforeNext, -1);
-  t.is(await clientOf(urls).value('api:me'), 2n);
+  t.is(await clientOf(t, urls).value('api:me'), 2n);
 });
 
 test('rate-limiter-flexible: concurrent attempts cannot slip through while a key is being blocked', async (t) => {
   const cluster = await FakeCluster.start(t);
   const options = { points: 5, duration: 60, blockDuration: 600 };
   const limiters = cluster.urls.map(
-    (url) => new RateLimiterQuorate({ storeClient: clientOf([url]), ...options }),
+    (url) => new RateLimiterQuorate({ storeClient: clientOf(t, [url]), ...options }),
   );
   let passed = 0;
   const attack = async (limiter: RateLimiterQuorate) => {
@@ -122,7 +125,7 @@ test('rate-limiter-flexible: concurrent attempts cannot slip through while a key
 
 test("the adapters' counters expire, and so does one that add writes with expire", async (t) => {
   const { urls } = await FakeCluster.start(t, 1);
-  const quorate = clientOf(urls);
+  const quorate = clientOf(t, urls);
   const store = new QuorateStore(quorate, { prefix: '' });
   const limiter = new RateLimiterQuorate({ storeClient: quorate, keyPrefix: '', points: 5, duration: 60 });
   await store.increment('hit');
@@ -140,7 +143,7 @@ test("the adapters' counters expire, and so does one that add writes with expire
 test('a burst on one key is summed, so it cannot delay the block', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
   const options = { points: 5, duration: 60, blockDuration: 600 };
-  const limiter = new RateLimiterQuorate({ storeClient: clientOf(cluster.urls), ...options });
+  const limiter = new RateLimiterQuorate({ storeClient: clientOf(t, cluster.urls), ...options });
   const outcomes = await Promise.all(Array.from({ length: 100 }, () => outcomeOf(limiter.consume('me'))));
   t.is(
     outcomes.findLastIndex(({ passed }) => passed),
@@ -155,7 +158,7 @@ test('a burst on one key is summed, so it cannot delay the block', async (t) => 
 const HOUR = 3_600;
 
 test('rate-limiter-flexible: any sequence of calls has the same results as RateLimiterMemory', async (t) => {
-  const storeClient = clientOf((await FakeCluster.start(t)).urls);
+  const storeClient = clientOf(t, (await FakeCluster.start(t)).urls);
   const points = fc.nat(4);
   const seconds = fc.constantFrom(0, 2 * HOUR, 3 * HOUR);
   type Call = (limiter: RateLimiterAbstract) => Promise<RateLimiterRes | boolean | null>;
@@ -210,35 +213,30 @@ test('rate-limiter-flexible: any sequence of calls has the same results as RateL
 
 test('both adapters report exact milliseconds, regardless of the client clock', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
-  cluster.frozenAt = Date.now() + 3_600_000;
-  const storeClient = clientOf(cluster.urls);
+  cluster.now += 3_600_000;
+  const storeClient = clientOf(t, cluster.urls);
   // 1.1 * 1000 is not an integer in floating point.
   const limiter = new RateLimiterQuorate({ storeClient, points: 5, duration: 1.1 });
   const store = new QuorateStore(storeClient);
   store.init({ windowMs: 2_592_000_001 });
   t.like(await limiter.consume('me'), { msBeforeNext: 1_100 });
   await store.increment('me');
-  cluster.frozenAt += 123;
+  cluster.now += 123;
   t.like(await limiter.consume('me'), { msBeforeNext: 977 });
   t.like(await limiter.get('me'), { msBeforeNext: 977 });
-  for (const call of [store.increment, store.get]) {
-    const before = Date.now();
-    const start = Number((await call.call(store, 'me'))?.resetTime) - (2_592_000_001 - 123);
-    t.true(before <= start && start <= Date.now());
-  }
+  for (const call of [store.increment, store.get])
+    t.is(Number((await call.call(store, 'me'))?.resetTime), START_TIME + 2_592_000_001 - 123);
 });
 
 test('with idempotent, a retry counts once and reports the original result', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
-  const start = Date.now();
-  cluster.frozenAt = start;
   const loseFirstResponse: typeof fetch = async (...request) => {
     const response = await fetch(...request);
-    if (cluster.frozenAt !== start) return response;
-    cluster.frozenAt += 250;
+    if (cluster.now !== START_TIME) return response;
+    cluster.now += 250;
     throw new Error('connection reset');
   };
-  const storeClient = new Quorate({ nodes: cluster.urls, timeout: 60_000, fetch: loseFirstResponse });
+  const storeClient = clientOf(t, cluster.urls, { fetch: loseFirstResponse });
   const limiter = new RateLimiterQuorate({ storeClient, points: 5, duration: 1, idempotent: true });
   t.like(await limiter.consume('me'), { consumedPoints: 1, msBeforeNext: 1_000 });
 });
@@ -247,7 +245,7 @@ for (const idempotent of [false, true]) {
   const outcome = idempotent ? 'is retried with its key' : 'fails, because hits have no key';
   test(`with idempotent ${idempotent}, a hit whose outcome is unknown ${outcome}`, async (t) => {
     const cluster = await FakeCluster.start(t, 2);
-    const storeClient = clientOf(cluster.urls);
+    const storeClient = clientOf(t, cluster.urls);
     const store = new QuorateStore(storeClient, { prefix: '', idempotent });
     const limiter = new RateLimiterQuorate({
       storeClient,
@@ -288,7 +286,7 @@ for (const prefix of ['', 'login']) {
   test(`both adapters give every key its own counter, with the prefix "${prefix}"`, async (t) => {
     for (const adapter of ['express-rate-limit', 'rate-limiter-flexible']) {
       const cluster = await FakeCluster.start(t, 1);
-      const storeClient = clientOf(cluster.urls);
+      const storeClient = clientOf(t, cluster.urls);
       const store = new QuorateStore(storeClient, { prefix });
       const limiter = new RateLimiterQuorate({ storeClient, points: 5, duration: 60, keyPrefix: prefix });
       const hit = async (key: string | number) =>
@@ -307,7 +305,7 @@ for (const prefix of ['', 'login']) {
 
 test('a key that spells out the hashed name of another key gets its own counter', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
-  const store = new QuorateStore(clientOf(cluster.urls), { prefix: '' });
+  const store = new QuorateStore(clientOf(t, cluster.urls), { prefix: '' });
   await store.increment(LONG);
   t.is((await store.increment(cluster.received[0]?.name ?? '')).totalHits, 1);
   t.is((await store.get(LONG))?.totalHits, 1);

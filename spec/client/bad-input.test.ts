@@ -1,6 +1,8 @@
 import test from 'ava';
 import { NotCounted, Quorate, QuorateError, type QuorateOptions } from '../../clients/js/src/quorate.ts';
+import { FakeClock } from '../fake-clock.ts';
 import { FakeCluster } from './fake-cluster.ts';
+import { clientOf } from './idle-clock.ts';
 
 const nodes = ['http://127.0.0.1:1'];
 
@@ -24,7 +26,11 @@ for (const [what, options, message] of [
   ['an unknown name', { nodes, retention: '3d' } as QuorateOptions, /^unknown option "retention"/],
 ] satisfies [string, QuorateOptions, RegExp][]) {
   test(`the constructor rejects options with ${what}`, (t) => {
-    t.throws(() => new Quorate(options), { instanceOf: QuorateError, code: 'invalid-argument', message });
+    t.throws(() => new Quorate(options, new FakeClock()), {
+      instanceOf: QuorateError,
+      code: 'invalid-argument',
+      message,
+    });
   });
 }
 
@@ -100,7 +106,7 @@ for (const [what, call, message] of [
   ],
 ] satisfies [string, (quorate: Quorate) => Promise<unknown>, RegExp][]) {
   test(`a write with ${what} is rejected with an explanation`, async (t) => {
-    await t.throwsAsync(call(new Quorate({ nodes })), { instanceOf: NotCounted, message });
+    await t.throwsAsync(call(new Quorate({ nodes }, new FakeClock())), { instanceOf: NotCounted, message });
   });
 }
 
@@ -114,14 +120,14 @@ for (const [what, call, message] of [
 ] satisfies [string, (quorate: Quorate) => Promise<unknown>, RegExp][]) {
   test(`${what} is rejected by the node, and the error includes its message`, async (t) => {
     const { urls, received } = await FakeCluster.start(t, 1);
-    await t.throwsAsync(call(new Quorate({ nodes: urls })), { instanceOf: NotCounted, message });
+    await t.throwsAsync(call(clientOf(t, urls)), { instanceOf: NotCounted, message });
     t.deepEqual(received, []);
   });
 }
 
 test('names with special characters reach the node unchanged', async (t) => {
   const { urls, received } = await FakeCluster.start(t, 1);
-  const quorate = new Quorate({ nodes: [`${urls[0]}/`] });
+  const quorate = clientOf(t, [`${urls[0]}/`]);
   const names = ['a/b', 'a b', '%2e%2e', '?x=1#y', 'größe', '"', '...'];
   for (const name of names) await quorate.add(name);
   t.deepEqual(
@@ -131,7 +137,7 @@ test('names with special characters reach the node unchanged', async (t) => {
 });
 
 test('a list rejects options that it would ignore, instead of listing every counter', async (t) => {
-  const quorate = new Quorate({ nodes, timeout: 100 });
+  const quorate = new Quorate({ nodes }, new FakeClock());
   for (const method of ['list', 'listAvailable'] as const)
     for (const options of ['tmp/', { prefx: 'tmp/' }, null, { prefix: null }, { after: null }])
       await t.throwsAsync(quorate[method](options as never).next(), { code: 'invalid-argument' });
@@ -140,7 +146,7 @@ test('a list rejects options that it would ignore, instead of listing every coun
 test('a watch rejects an unknown option, instead of never ending', (t) => {
   for (const method of ['watch', 'watchAvailable'] as const)
     for (const options of [{ abortSignal: AbortSignal.abort() }, AbortSignal.abort()])
-      t.throws(() => new Quorate({ nodes })[method]('a', options as never), {
+      t.throws(() => new Quorate({ nodes }, new FakeClock())[method]('a', options as never), {
         code: 'invalid-argument',
       });
 });

@@ -1,20 +1,20 @@
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { MAX_ATTEMPTS_IN_FLIGHT, MAX_BATCH } from '../../clients/js/src/limits.ts';
 import { Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
 import { Authenticator } from '../../src/service/auth/authenticator.ts';
 import { tokensOf } from '../service/auth/access.ts';
 import { FakeCluster } from './fake-cluster.ts';
-
-const PATIENT = { timeout: 60_000, attemptTimeout: 30_000 };
+import { clientOf, networkClock } from './idle-clock.ts';
 
 /** A client that lists the paths of its HTTP requests. `send` stands for a proxy. */
-function spying(nodes: string[], options: Partial<QuorateOptions> = {}, send = fetch) {
+function spying(t: ExecutionContext, nodes: string[], options: Partial<QuorateOptions> = {}, send = fetch) {
   const paths: string[] = [];
   const spy: typeof fetch = (url, request) => {
     paths.push(new URL(String(url)).pathname);
     return send(url, request);
   };
-  return { quorate: new Quorate({ nodes, ...PATIENT, ...options, fetch: spy }), paths };
+  const clock = networkClock(t);
+  return { quorate: new Quorate({ nodes, ...options, fetch: spy }, clock), paths, clock };
 }
 
 const outcomeOf = (call: Promise<{ readonly value: bigint }>) =>
@@ -26,7 +26,7 @@ const outcomeOf = (call: Promise<{ readonly value: bigint }>) =>
 test('concurrent calls share one request, in which each has its own result', async (t) => {
   const rights = { shop: { read: ['shop'], add: ['shop'] } };
   const { urls } = await FakeCluster.start(t, 1, new Authenticator(tokensOf(rights)));
-  const { quorate, paths } = spying(urls, { token: 'shop' });
+  const { quorate, paths } = spying(t, urls, { token: 'shop' });
   const limits = [{ max: 5, window: '1h' }];
   const calls = [
     quorate.add('shop', 3, { limits, key: 'ä' }),
@@ -53,7 +53,7 @@ test('concurrent calls share one request, in which each has its own result', asy
 
 test('with an invalid token, the calls of a batch fail as they would alone, without being resent', async (t) => {
   const { urls } = await FakeCluster.start(t, 1, new Authenticator(tokensOf({ shop: {} })));
-  const { quorate, paths } = spying(urls, { token: 'revoked' });
+  const { quorate, paths } = spying(t, urls, { token: 'revoked' });
   const calls = [
     () => quorate.add('a', 1, { max: 9 }),
     () => quorate.add('a', 1, { max: 9, key: null }),
@@ -73,9 +73,11 @@ test('a counter that makes no progress does not hold up the other calls', async 
   const cluster = await FakeCluster.start(t, 1);
   const { promise, resolve } = Promise.withResolvers<void>();
   cluster.arrived = ({ name }) => (name === 'stuck' ? promise : undefined);
-  const quorate = new Quorate({ nodes: cluster.urls, ...PATIENT });
+  const quorate = clientOf(t, cluster.urls);
   const stuck = Array.from({ length: 600 }, () => quorate.add('stuck', 1, { max: 600 }));
-  for (const expected of [1n, 2n, 3n]) t.is((await quorate.add('other', 1, { max: 9 })).value, expected);
+  const other = async () => (await quorate.add('other', 1, { max: 9 })).value;
+  const [first] = await Promise.all([other(), cluster.flushBatch()]);
+  t.deepEqual([first, await other(), await other()], [1n, 2n, 3n]);
   resolve();
   await Promise.all(stuck);
   t.is(cluster.value('stuck'), 600n);
@@ -85,11 +87,13 @@ test('behind a proxy that buffers responses, calls leave a batch that a slow one
   const cluster = await FakeCluster.start(t, 1);
   const { promise, resolve } = Promise.withResolvers<void>();
   cluster.arrived = ({ name }) => (name === 'stuck' ? promise : undefined);
-  const { quorate } = spying(cluster.urls, { attemptTimeout: 100 }, async (url, request) => {
+  const { quorate, clock } = spying(t, cluster.urls, {}, async (url, request) => {
     const response = await fetch(url, request);
     return new Response(await response.text(), response);
   });
   const [stuck, other] = [quorate.add('stuck'), quorate.add('other')];
+  await cluster.flushBatch();
+  await clock.timeOutAttempts(2);
   t.like(await other, { value: 1n, replayed: true });
   resolve();
   t.is((await stuck).value, 1n);
@@ -97,7 +101,7 @@ test('behind a proxy that buffers responses, calls leave a batch that a slow one
 
 test('only the calls whose lines are missing from a response are in doubt', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
-  const { quorate, paths } = spying(cluster.urls, {}, async (url, request) => {
+  const { quorate, paths } = spying(t, cluster.urls, {}, async (url, request) => {
     const response = await fetch(url, request);
     return new Response((await response.text()).replace(/^\{"index":[12],.*\n/gm, ''), response);
   });
@@ -109,7 +113,7 @@ test('only the calls whose lines are missing from a response are in doubt', asyn
 
 test('an oversized call is sent alone, and batches are bounded in size', async (t) => {
   const { urls } = await FakeCluster.start(t, 1);
-  const { quorate, paths } = spying(urls);
+  const { quorate, paths } = spying(t, urls);
   const calls = Array.from({ length: 200 }, (_, at) => quorate.add(`${'ä'.repeat(250)}${at}`, 1, { max: 1 }));
   await t.throwsAsync(quorate.add('huge', 1, { zone: 'z'.repeat(5_000) }), { code: 'uri-too-long' });
   await Promise.all(calls);
@@ -122,7 +126,7 @@ test('an oversized call is sent alone, and batches are bounded in size', async (
 test('a call that travels alone does not wait for a backlog of batches', async (t) => {
   const { urls } = await FakeCluster.start(t, 1);
   const { promise: isBusy, resolve } = Promise.withResolvers<void>();
-  const { quorate, paths } = spying(urls, {}, (url, request) => {
+  const { quorate, paths } = spying(t, urls, {}, (url, request) => {
     resolve();
     return fetch(url, request);
   });
@@ -140,7 +144,8 @@ test('a batch is aborted once it waits only for attempts that have timed out', a
   const { readable, writable } = new TransformStream<string, string>();
   let signal: AbortSignal | null | undefined;
   // The node answers the second call late, and the first one never.
-  const { quorate } = spying(['http://node'], { attemptTimeout: 10 }, async (url, request) => {
+  // No request reaches the network, so time passes whenever the client waits.
+  const { quorate } = spying(t, ['http://node'], {}, async (url, request) => {
     if (!String(url).endsWith('/batch')) {
       void writable.getWriter().write(line(1));
       return new Response('{"value": "1"}', { headers: { 'Counter-Outcome': 'counted' } });

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { Quorate } from '../../clients/js/src/quorate.ts';
+import { FakeClock } from '../fake-clock.ts';
 import { blocksOf } from '../markdown.ts';
 import { sourceOf } from './sources.ts';
 
@@ -26,7 +27,7 @@ const namesIn = (source: string, pattern: RegExp) =>
 const CALLS = {
   JavaScript: [
     ...Object.getOwnPropertyNames(Quorate.prototype),
-    ...Object.keys(new Quorate({ nodes: ['http://a'] })),
+    ...Object.keys(new Quorate({ nodes: ['http://a'] }, new FakeClock())),
   ],
   Python: [
     ...namesIn(sourceOf('Python'), /^ {4}(?:async )?def ([a-z]\w*)\(/gm),

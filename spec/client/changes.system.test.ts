@@ -1,10 +1,9 @@
 /** `changes` and `follow` on real nodes. The scenario `feed` of the harness adds partitions. */
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { type ChangesPage, Quorate, type QuorateError } from '../../clients/js/src/quorate.ts';
+import { type ChangesPage, Quorate } from '../../clients/js/src/quorate.ts';
 import { type NodeProcess, ProcessCluster, toleratePauses } from '../../testbed/cluster/processes.ts';
 import { quorate as command } from '../../testbed/cluster/quorate.ts';
-import { serve } from '../protocols/http/harness.ts';
 
 toleratePauses();
 
@@ -83,32 +82,4 @@ test('a cursor outlives all the nodes that issued it', async (t) => {
   await added.ready();
   const page = await new Quorate({ nodes: [added.url], timeout: 60_000 }).changes({ after });
   t.true(shown(page).includes('b 2'));
-});
-
-test('a node that has lost track of deletions is not the last word', async (t) => {
-  const { port } = await serve(t);
-  let requests = 0;
-  const expiring: typeof fetch = async (url, init) => {
-    if (String(url).includes('/changes')) requests += 1;
-    if (!String(url).includes('/changes') || requests > 1)
-      return fetch(String(url).replace('localhost', '127.0.0.1'), init);
-    return new Response('{}', { status: 410, headers: { 'Quorate-Error': 'cursor-expired' } });
-  };
-  const nodes = [`http://127.0.0.1:${port}`, `http://localhost:${port}`];
-  const quorate = new Quorate({ nodes, fetch: expiring, timeout: 60_000, attemptTimeout: 60_000 });
-  t.like(await quorate.changes({ after: 'now', atMost: 5n, wait: 20 }), { changes: [], reset: false });
-  t.is(requests, 2);
-});
-
-test('follow reports an outage and keeps trying, but throws an error that is final', async (t) => {
-  const controller = new AbortController();
-  const errors: string[] = [];
-  const onRetry = ({ code }: QuorateError) => errors.push(code) === 2 && controller.abort();
-  const offline = new Quorate({ nodes: ['http://127.0.0.1:1'], timeout: 100 });
-  t.true((await offline.follow({ signal: controller.signal, onRetry }).next()).done);
-  t.deepEqual(errors, ['no-response', 'no-response']);
-  const { port } = await serve(t);
-  const quorate = new Quorate({ nodes: [`http://127.0.0.1:${port}`], timeout: 60_000 });
-  await t.throwsAsync(quorate.follow({ after: 'nonsense' }).next(), { code: 'bad-request' });
-  await t.throwsAsync(quorate.changes({ wait: 60_001 }), { code: 'invalid-argument' });
 });

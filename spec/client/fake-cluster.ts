@@ -6,7 +6,15 @@ import { NO_TOKENS } from '../../src/service/auth/access.ts';
 import { Authenticator } from '../../src/service/auth/authenticator.ts';
 import type { Call } from '../app/node/test-service.ts';
 import { TestCluster } from '../consensus/engine/test-cluster.ts';
+import { type FakeClock, START_TIME } from '../fake-clock.ts';
 import { serve } from '../protocols/http/harness.ts';
+import { until } from '../until.ts';
+
+/** For a server of node:http, which would otherwise close connections by the real clock. */
+export const NO_TIMEOUTS = { headersTimeout: 0, requestTimeout: 0, keepAliveTimeout: 0 };
+
+/** Longer than a node waits for the rest of a batch, and shorter than its other timers. */
+const MAX_FLUSH_MS = 100;
 
 export interface Received {
   /** The index of the node that received the request. */
@@ -25,23 +33,20 @@ export type Fault = 'lost' | 'response lost' | 'rejected' | 'unconfirmed';
 export class FakeCluster {
   readonly urls: string[] = [];
   readonly received: Received[] = [];
+  readonly #clocks: FakeClock[] = [];
   readonly #cores: TestCluster;
   /** Picks the fault to inject for a request, or null for none. */
   fault: (received: Received) => Fault | null = () => null;
   /** Called for each request before the response is sent. */
   arrived: (received: Received) => Promise<void> | void = () => {};
 
-  /** Freezes the cluster's clock at this time, in Unix milliseconds. */
-  frozenAt: number | null = null;
+  /** The cluster's time, in Unix milliseconds. It stands still unless the test changes it. */
+  now = START_TIME;
 
   constructor(size: number) {
     const nodes = Array.from({ length: size }, (_, index) => `10.0.0.${index + 1}`);
     this.#cores = new TestCluster(nodes, { clock: this });
     this.#cores.connectAll();
-  }
-
-  get now(): number {
-    return this.frozenAt ?? Date.now();
   }
 
   static async start(
@@ -55,11 +60,26 @@ export class FakeCluster {
       const authenticator =
         authenticators instanceof Authenticator ? authenticators : (authenticators[index] as Authenticator);
       const intercept = (call: Call) => void cluster.#intercept(index, call);
-      const { port, service } = await serve(t, { authenticator, cluster: cluster.#cores, node, intercept });
+      const { port, service } = await serve(t, {
+        authenticator,
+        cluster: cluster.#cores,
+        node,
+        intercept,
+        clock: cluster,
+      });
       if (horizon > 0) service.run({ type: 'horizon', horizon });
+      cluster.#clocks.push(service.clock);
       cluster.urls.push(`http://127.0.0.1:${port}`);
     }
     return cluster;
+  }
+
+  /** Waits until a node has some responses of a batch, and lets it send them without the others. */
+  async flushBatch(): Promise<void> {
+    const clock = await until(() =>
+      this.#clocks.find(({ pending }) => pending.some((ms) => ms <= MAX_FLUSH_MS)),
+    );
+    clock.advance(MAX_FLUSH_MS);
   }
 
   value(name: string): bigint {

@@ -5,23 +5,19 @@ import {
   Mismatch,
   NotCounted,
   OutOfBounds,
-  Quorate,
   Unknown,
 } from '../../clients/js/src/quorate.ts';
 import { FakeCluster } from './fake-cluster.ts';
+import { clientOf } from './idle-clock.ts';
 
 async function start(t: ExecutionContext) {
   const cluster = await FakeCluster.start(t, 2);
-  cluster.frozenAt = Date.now();
   const failures: (FailedCommit & { code: string })[] = [];
-  const quorate = new Quorate({
-    nodes: cluster.urls,
-    timeout: 60_000,
-    attemptTimeout: 60_000,
+  const quorate = clientOf(t, cluster.urls, {
     onCommitFailed: (commit, { code }) => failures.push({ ...commit, code }),
   });
   const pass = (milliseconds: number) => {
-    cluster.frozenAt = cluster.now + milliseconds;
+    cluster.now += milliseconds;
   };
   /** A counter's value and the amount that it holds. */
   const usage = async (name: string) => {
@@ -209,10 +205,7 @@ async function startFull(t: ExecutionContext, fates: ('delayed' | 'throttled' | 
     delayed.push(request);
     throw new Error('connection reset');
   };
-  const client = new Quorate({
-    nodes: cluster.urls,
-    timeout: 60_000,
-    attemptTimeout: 60_000,
+  const client = clientOf(t, cluster.urls, {
     fetch: network,
   });
   return {
@@ -345,7 +338,7 @@ test('when addAll gives up, the error has the key with which another client can 
   // The client gives up at the first permanent error.
   const once: typeof fetch = async (...request) =>
     requests++ === 0 ? fetch(...request) : new Response('', { status: 404 });
-  const first = new Quorate({ nodes: cluster.urls, timeout: 60_000, attemptTimeout: 60_000, fetch: once });
+  const first = clientOf(t, cluster.urls, { fetch: once });
   const { key } = await t.throwsAsync(first.addAll(BOTH), { instanceOf: Unknown });
   t.deepEqual(
     [await usage('user'), await usage('org')],

@@ -6,10 +6,12 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
+import { SYSTEM_CLOCK } from '../../clients/js/src/clock.ts';
 import { HoldEnded, OutOfBounds, Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
 import { ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { uuidAt } from '../../testbed/uuids.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
+import { pacedClock } from './paced-clock.ts';
 
 const directory = await createDirectory();
 const file = join(directory, 'policies.yaml');
@@ -17,8 +19,8 @@ await writeFile(file, 'policies: { prepaid: { prefix: "org:", expire: never, his
 const cluster = await ProcessCluster.start(3, () => ['--policies', file]);
 test.after.always(() => Promise.all([cluster.dispose(), rm(directory, { recursive: true })]));
 const nodes = cluster.nodes.map(({ url }) => url);
-const clientOf = (options: Partial<QuorateOptions> = {}) =>
-  new Quorate({ nodes, timeout: 60_000, ...options });
+const clientOf = (options: Partial<QuorateOptions> = {}, clock = SYSTEM_CLOCK) =>
+  new Quorate({ nodes, timeout: 60_000, ...options }, clock);
 const quorate = clientOf();
 
 const valuesOf = (...names: string[]) => Promise.all(names.map((name) => quorate.consistentValue(name)));
@@ -45,7 +47,8 @@ test('work that exceeds the credits is billed, and the next job is rejected', as
 });
 
 test('jobs that end while the majority is away return their results, and are billed afterward', async (t) => {
-  const impatient = clientOf({ timeout: 2_000, onCommitFailed: () => t.fail() });
+  const clock = pacedClock(t);
+  const impatient = clientOf({ onCommitFailed: () => t.fail() }, clock);
   await quorate.grantCredits('org:outage', 'payment', 1_000);
   const [started, outage] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let running = 0;
@@ -60,8 +63,10 @@ test('jobs that end while the majority is away return their results, and are bil
   );
   await Promise.race([started.promise, ...jobs]);
   signalMajority('SIGSTOP');
+  clock.hurry();
   outage.resolve();
   const results = await Promise.all(jobs).finally(() => signalMajority('SIGCONT'));
+  clock.hurry(false);
   t.deepEqual(results, [...jobs.keys()]);
   await impatient.flush();
   t.deepEqual(await valuesOf('org:outage', 'plain'), [140n, 140n]);
@@ -71,10 +76,11 @@ test('a script does not exit before its commit is delivered', async (t) => {
   const program = `
     const { Quorate } = await import(${JSON.stringify(import.meta.resolve('../../clients/js/src/quorate.ts'))});
     let failures = 0;
-    const flaky = (url, init) => (failures > 0 && (failures -= 1) > 0 ? Promise.reject(new Error('reset')) : fetch(url, init));
-    const quorate = new Quorate({ nodes: ${JSON.stringify(nodes)}, timeout: 2_000, fetch: flaky });
+    // A proxy's 429 ends a call at once, so the commit fails without a short timeout.
+    const flaky = async (url, init) => (failures-- > 0 ? new Response('', { status: 429 }) : fetch(url, init));
+    const quorate = new Quorate({ nodes: ${JSON.stringify(nodes)}, timeout: 60_000, fetch: flaky });
     await quorate.withHold('script', 5, {}, () => { failures = Infinity; });
-    failures = 30;`;
+    failures = 2;`;
   const [code] = await once(execFile(process.execPath, ['--input-type=module', '--eval', program]), 'exit');
   t.deepEqual([code, await valuesOf('script')], [0, [5n]]);
 });
@@ -100,12 +106,18 @@ test('a job that a queue retries runs once it can, and is billed once', async (t
 
   // This worker dies after it has saved the result, and before its commit leaves.
   const failed: unknown[] = [];
-  const dying = new Quorate({
-    nodes,
-    timeout: 1_000,
-    fetch: (url, init) => (results.has('job-2') ? Promise.reject(new Error('dead')) : fetch(url, init)),
-    onCommitFailed: (commit) => setImmediate().then(() => failed.push(commit)),
-  });
+  const clock = pacedClock(t);
+  const dead = () => {
+    clock.hurry();
+    return Promise.reject(new Error('dead'));
+  };
+  const dying = clientOf(
+    {
+      fetch: (url, init) => (results.has('job-2') ? dead() : fetch(url, init)),
+      onCommitFailed: (commit) => setImmediate().then(() => failed.push(commit)),
+    },
+    clock,
+  );
   await handle('job-2', dying);
   await dying.flush({ signal: AbortSignal.abort() });
   t.is(failed.length, 1, 'flush waits for onCommitFailed');

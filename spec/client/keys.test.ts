@@ -1,21 +1,19 @@
-import { mock } from 'node:test';
 import test from 'ava';
-import { SYSTEM_CLOCK } from '../../clients/js/src/clock.ts';
 import { Keys } from '../../clients/js/src/keys.ts';
-import { Mismatch, NotCounted, OutOfBounds, Quorate, Unknown } from '../../clients/js/src/quorate.ts';
+import { Mismatch, NotCounted, OutOfBounds, Unknown } from '../../clients/js/src/quorate.ts';
+import { FakeClock, START_TIME } from '../fake-clock.ts';
 import { ask } from '../protocols/http/harness.ts';
 import { FakeCluster } from './fake-cluster.ts';
+import { clientOf } from './idle-clock.ts';
 import { failed, respondingWith } from './scripted.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 
-const patient = (nodes: string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 60_000 });
-
 /** A key rejection from a node whose clock is `ahead` milliseconds ahead of the client's. */
 const rejected = (type: string, status: number, outcome: string, ahead: number) => () =>
   Response.json(
-    { detail: type, time: new Date(Date.now() + ahead).toISOString() },
+    { detail: type, time: new Date(START_TIME + ahead).toISOString() },
     { status, headers: { 'Counter-Outcome': outcome, 'Quorate-Error': type } },
   );
 
@@ -27,7 +25,7 @@ for (const [type, status, outcome, ahead] of [
     const { quorate, sent } = respondingWith(rejected(type, status, outcome, ahead));
     t.is((await quorate.add('seats', 1)).value, 7n);
     await quorate.add('other', 1);
-    const [first, second, third] = sent.map(({ timestamp }) => timestamp - Date.now());
+    const [first, second, third] = sent.map(({ timestamp }) => timestamp - START_TIME);
     t.true(Math.abs(first ?? HOUR) < HOUR / 2);
     for (const timestamp of [second, third])
       t.true(Math.abs((timestamp ?? 0) - ahead) < HOUR / 2, `${timestamp}`);
@@ -59,40 +57,35 @@ for (const [what, ahead, rejections] of [
 ] as const) {
   test(`a client whose clock is ${what} counts once, after ${rejections} rejected keys`, async (t) => {
     const cluster = await FakeCluster.start(t, 1);
-    cluster.frozenAt = Date.now() + ahead;
+    cluster.now += ahead;
     let requests = 0;
     const counting: typeof fetch = (...request) => {
       requests += 1;
       return fetch(...request);
     };
-    const quorate = new Quorate({
-      nodes: cluster.urls,
-      timeout: 60_000,
-      attemptTimeout: 60_000,
-      fetch: counting,
-    });
+    const quorate = clientOf(t, cluster.urls, { fetch: counting });
     for (const expected of [1n, 2n]) t.is((await quorate.add('seats')).value, expected);
     t.is(requests, 2 + rejections);
   });
 }
 
 test('concurrent writes succeed although the horizon is two days in the future', async (t) => {
-  const cluster = await FakeCluster.start(t, 1, undefined, Date.now() + 48 * HOUR);
-  const quorate = patient(cluster.urls);
+  const cluster = await FakeCluster.start(t, 1, undefined, START_TIME + 48 * HOUR);
+  const quorate = clientOf(t, cluster.urls);
   await Promise.all(Array.from({ length: 10 }, () => quorate.add('seats', 1, { max: 100 })));
   t.deepEqual([cluster.value('seats'), cluster.received.length], [10n, 20]);
 });
 
 test('one write after another stores one row per counter', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
-  const quorate = patient(cluster.urls);
+  const quorate = clientOf(t, cluster.urls);
   for (const name of 'ababab') await quorate.add(name);
   t.deepEqual([cluster.rows('a'), cluster.rows('b'), cluster.value('a')], [1, 1, 3n]);
 });
 
 test("every write with a caller's key is applied once, whichever client sends it", async (t) => {
   const cluster = await FakeCluster.start(t, 1);
-  const [one, other] = [patient(cluster.urls), patient(cluster.urls)];
+  const [one, other] = [clientOf(t, cluster.urls), clientOf(t, cluster.urls)];
   await Promise.all([one.add('c', 5, { key: 'a' }), one.add('c', 5, { key: 'a' }), one.add('c', 1)]);
   t.is(cluster.value('c'), 6n);
   for (const quorate of [one, other]) {
@@ -108,18 +101,17 @@ test("every write with a caller's key is applied once, whichever client sends it
 
 test("a caller's key is forgotten after its retention", async (t) => {
   const cluster = await FakeCluster.start(t, 1);
-  cluster.frozenAt = Date.now();
-  const add = async () => (await patient(cluster.urls).add('c', 1, { key: 'k', retention: '5m' })).value;
+  const add = async () => (await clientOf(t, cluster.urls).add('c', 1, { key: 'k', retention: '5m' })).value;
   t.is(await add(), 1n);
-  cluster.frozenAt += 5 * MINUTE - 1;
+  cluster.now += 5 * MINUTE - 1;
   t.is(await add(), 1n);
-  cluster.frozenAt += 1;
+  cluster.now += 1;
   t.is(await add(), 2n);
 });
 
 test('distinct keys stay distinct, and each is the same key as its UTF-8 bytes from another HTTP client', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
-  const quorate = patient(cluster.urls);
+  const quorate = clientOf(t, cluster.urls);
   const bare = [
     'a',
     'order 7',
@@ -169,11 +161,10 @@ test('a write to a counter that is too large for keys throws NotCounted', async 
 });
 
 test('a sequence switches to a new UUID after 20 minutes, or when the clock is set back', (t) => {
-  mock.timers.enable({ apis: ['Date'], now: 10 * HOUR });
-  t.teardown(() => mock.timers.reset());
-  const keys = new Keys(SYSTEM_CLOCK);
+  const wall = { now: 10 * HOUR };
+  const keys = new Keys(new FakeClock(wall));
   const idAt = (time: number) => {
-    mock.timers.setTime(time);
+    wall.now = time;
     const key = keys.acquire('c');
     keys.release('c', key);
     return key.id;

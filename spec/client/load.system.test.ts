@@ -32,7 +32,7 @@ test('two loads at once count each row once, although a node is killed in the mi
   const rows = rowsOf('views:', 2_500);
   const progress: number[] = [];
   const results = await Promise.all([
-    new Quorate({ nodes, fetch: killing }).load(rows, {
+    new Quorate({ nodes, timeout: 60_000, fetch: killing }).load(rows, {
       mode: 'add',
       id: 'views',
       onProgress: (done) => progress.push(done),
@@ -85,8 +85,10 @@ test('a load that is cut off throws Unknown with its ID, and continues', async (
     /"cut:1000".*"dryRun":false/.test(`${init?.body}`) ? new Response('', { status: 401 }) : fetch(url, init);
   const [rows, options] = [rowsOf('cut:', 1_001), { mode: 'add', id: 'cut' } as const];
   t.like(
-    await t.throwsAsync(new Quorate({ nodes, fetch: revoked }).load(rows, options), { instanceOf: Unknown }),
+    await t.throwsAsync(new Quorate({ nodes, timeout: 60_000, fetch: revoked }).load(rows, options), {
+      instanceOf: Unknown,
+    }),
     { key: 'cut' },
   );
-  t.like(await new Quorate({ nodes }).load(rows, options), { loaded: 1, skipped: 1_000 });
+  t.like(await new Quorate({ nodes, timeout: 60_000 }).load(rows, options), { loaded: 1, skipped: 1_000 });
 });

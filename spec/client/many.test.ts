@@ -21,7 +21,7 @@ test('one invalid counter fails the whole call before anything is sent', async (
 });
 
 test('in an outage, only the first group waits for its timeout', async (t) => {
-  const { quorate, sent } = scripted(failed('ECONNREFUSED'), { timeout: 300 });
+  const { quorate, sent } = scripted(failed('ECONNREFUSED'), { timeout: 200 });
   const counters = Array.from({ length: MANY_AT_ONCE + 1 }, (_, at) => ({ name: `${at}`, amount: 1 }));
   const results = await quorate.addMany([...counters, { name: 'keyed', amount: 1, key: 'k' }]);
   t.true(results.at(-2) instanceof NotCounted);

@@ -13,6 +13,7 @@ import express from 'express';
 import Fastify from 'fastify';
 import { Hono } from 'hono';
 import Koa from 'koa';
+import { SYSTEM_CLOCK } from '../../clients/js/src/clock.ts';
 import { ABANDONED_MS, MAX_CALLS } from '../../clients/js/src/limits.ts';
 import {
   type MiddlewareOptions,
@@ -23,6 +24,7 @@ import {
 } from '../../clients/js/src/quorate.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
+import { pacedClock } from './paced-clock.ts';
 import { overloaded } from './scripted.ts';
 
 const LIMIT = 10;
@@ -60,8 +62,8 @@ const [deadUrl = ''] = (await freePorts(1)).map((port) => `http://127.0.0.1:${po
 test.after.always(() => Promise.all([cluster.dispose(), rm(directory, { recursive: true })]));
 const urls = cluster.nodes.map(({ url }) => url);
 
-const clientOf = (options: Partial<QuorateOptions> = {}) =>
-  new Quorate({ nodes: urls, token: 'app', timeout: 60_000, ...options });
+const clientOf = (options: Partial<QuorateOptions> = {}, clock = SYSTEM_CLOCK) =>
+  new Quorate({ nodes: urls, token: 'app', timeout: 60_000, ...options }, clock);
 const admin = clientOf({ token: 'admin' });
 
 type Options = MiddlewareOptions<[customer: string | null | undefined]>;
@@ -436,7 +438,8 @@ test('a customer who was just rejected does not fail open, until they are admitt
     isShedding ? overloaded({ key: '' } as never) : fetch(url, init);
   await admin.setOverride('api:flooder', 'abuse', { blocked: true });
   await admin.add('api:buyer', LIMIT);
-  const app = await appOf(t, 'Fetch', clientOf({ fetch: shedding, timeout: 2_000 }));
+  const clock = pacedClock(t);
+  const app = await appOf(t, 'Fetch', clientOf({ fetch: shedding }, clock));
   t.deepEqual(
     await app.statuses('api:flooder', 'api:buyer', 'fast:flooder', 'fast:flooder'),
     [429, 429, 200, 429],
@@ -444,6 +447,7 @@ test('a customer who was just rejected does not fail open, until they are admitt
   await admin.grantCredits('api:buyer', 'payment', 5);
   t.deepEqual(await app.statuses('api:buyer'), [200]);
   isShedding = true;
+  clock.hurry();
   const responses = await Promise.all(
     ['api:flooder', 'fast:flooder', 'api:buyer', 'api:other'].map((name) => app.send(name)),
   );
@@ -549,16 +553,23 @@ test('any valid name is charged to exactly that counter', async (t) => {
 
 test('a misconfiguration gets 500 and is reported, even when failing open', async (t) => {
   await clientOf({ nodes: urls.slice(0, 1), token: 'admin' }).setPlan('api:early', { plan: 'new' });
+  const clock = pacedClock(t);
+  // Only the check that lacks a plan is retried until its timeout.
+  const hurrying: typeof fetch = async (url, init) => {
+    const response = await fetch(url, init);
+    if (response.headers.get('Quorate-Error') === 'plan-unknown') clock.hurry();
+    return response;
+  };
   const cases: [string, Partial<QuorateOptions>, string][] = [
     ['none:a', {}, 'no-policy'],
     ['paid:a', { token: 'frugal' }, 'not-allowed'],
     ['api:a', { token: 'wrong' }, 'not-allowed'],
     ['api:a', { token: undefined }, 'not-allowed'],
     ['api:a', { fetch: async () => new Response('another server') }, 'bad-response'],
-    ['api:early', { nodes: [...urls.slice(1), deadUrl], timeout: 3_000 }, 'plan-unknown'],
+    ['api:early', { nodes: [...urls.slice(1), deadUrl], fetch: hurrying }, 'plan-unknown'],
   ];
   for (const [name, options, code] of cases) {
-    const app = await appOf(t, 'Fetch', clientOf(options));
+    const app = await appOf(t, 'Fetch', clientOf(options, clock));
     const response = await app.send(name);
     t.deepEqual([response.status, app.errors], [500, [code]]);
     t.notRegex(await response.text(), /127\.0\.0\.1|token|policy|plan/);

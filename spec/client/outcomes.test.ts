@@ -3,6 +3,7 @@
 import test from 'ava';
 import { Quorate } from '../../clients/js/src/quorate.ts';
 import { RateLimiterQuorate } from '../../clients/js/src/rate-limiter-flexible.ts';
+import { IdleClock } from './idle-clock.ts';
 import { counted, failed, problem, type Responder, respondingWith } from './scripted.ts';
 
 const lost = failed('ECONNRESET');
@@ -104,14 +105,17 @@ test("addAll starts over with a new key after an abort, but never replaces a cal
 
 test('addAll shortens the retention of its key, except once an attempt is in doubt', async (t) => {
   const retentions: unknown[] = [];
-  const quorate = new Quorate({
-    nodes: ['http://a'],
-    async fetch(_, init) {
-      if (retentions.push(new Headers(init?.headers).get('Idempotency-TTL')) === 1)
-        throw new TypeError('lost');
-      return Response.json({ counters: [] }, { headers: { 'Counter-Outcome': 'counted' } });
+  const quorate = new Quorate(
+    {
+      nodes: ['http://a'],
+      async fetch(_, init) {
+        if (retentions.push(new Headers(init?.headers).get('Idempotency-TTL')) === 1)
+          throw new TypeError('lost');
+        return Response.json({ counters: [] }, { headers: { 'Counter-Outcome': 'counted' } });
+      },
     },
-  });
+    new IdleClock(),
+  );
   await quorate.addAll(COUNTERS);
   t.deepEqual(retentions, ['120000ms', null]);
 });

@@ -27,8 +27,7 @@ test("one node's policy says nothing about an unanswered attempt at another", as
 test('a dead node does not hide that the others lack the plan', async (t) => {
   const client = () => {
     const responses = [problem(503, 'plan-unknown', 'unknown')];
-    return scripted((sent) => (responses.shift() ?? failed('ECONNREFUSED'))(sent), { timeout: 2_000 })
-      .quorate;
+    return scripted((sent) => (responses.shift() ?? failed('ECONNREFUSED'))(sent)).quorate;
   };
   const [keyed] = await Promise.all([
     t.throwsAsync(client().add('a', 1, { key: 'order' }), { instanceOf: Unknown }),

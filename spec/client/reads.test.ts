@@ -4,30 +4,26 @@ import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate, QuorateError } from '../../clients/js/src/quorate.ts';
 import { fullTest } from '../extent.ts';
-import { FakeCluster } from './fake-cluster.ts';
+import { FakeClock } from '../fake-clock.ts';
+import { FakeCluster, NO_TIMEOUTS } from './fake-cluster.ts';
+import { clientOf } from './idle-clock.ts';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /** A client for fake nodes, one per handler. */
-async function clientOf(t: ExecutionContext, ...handlers: Handler[]): Promise<Quorate> {
-  const servers = handlers.map((handler) => createServer(handler).listen(0, '127.0.0.1'));
+async function clientFor(t: ExecutionContext, ...handlers: Handler[]): Promise<Quorate> {
+  const servers = handlers.map((handler) => createServer(NO_TIMEOUTS, handler).listen(0, '127.0.0.1'));
   await Promise.all(servers.map((server) => once(server, 'listening')));
   t.teardown(() => {
     for (const server of servers) server.close().closeAllConnections();
   });
   const nodes = servers.map((server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-  return new Quorate({ nodes, timeout: 60_000, attemptTimeout: 5_000 });
-}
-
-async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const found: T[] = [];
-  for await (const item of items) found.push(item);
-  return found;
+  return clientOf(t, nodes);
 }
 
 test('value and consistentValue return a bigint, and 0 for a missing counter', async (t) => {
   const { urls } = await FakeCluster.start(t);
-  const quorate = new Quorate({ nodes: urls, timeout: 60_000 });
+  const quorate = clientOf(t, urls);
   t.is(await quorate.value('seats'), 0n);
   await quorate.add('seats', 10n ** 20n);
   t.is(await quorate.value('seats'), 10n ** 20n);
@@ -41,14 +37,14 @@ test('a read fails over to another node, but fails immediately on a permanent er
     if (asked === 1) request.socket.destroy();
     else response.end('{"value":"5"}');
   };
-  t.is(await (await clientOf(t, once, once)).value('seats'), 5n);
+  t.is(await (await clientFor(t, once, once)).value('seats'), 5n);
   const missing: Handler = (_, response) => response.writeHead(404).end('no such path');
-  const quorate = await clientOf(t, missing);
+  const quorate = await clientFor(t, missing);
   await t.throwsAsync(quorate.value('seats'), {
     instanceOf: QuorateError,
     message: /returned 404: no such path$/,
   });
-  const odd = await clientOf(t, (_, response) => response.end('hello'));
+  const odd = await clientFor(t, (_, response) => response.end('hello'));
   await t.throwsAsync(odd.value('seats'), {
     instanceOf: QuorateError,
     message: /^expected a value, but .*: hello$/,
@@ -57,7 +53,7 @@ test('a read fails over to another node, but fails immediately on a permanent er
 
 fullTest('the numbers of reads in flight and of pending reads are limited', async (t) => {
   let [inFlight, peak] = [0, 0];
-  const quorate = await clientOf(t, ({ method }, response) => {
+  const quorate = await clientFor(t, ({ method }, response) => {
     if (method === 'POST') return response.writeHead(404).end();
     inFlight += 1;
     peak = Math.max(peak, inFlight);
@@ -87,8 +83,8 @@ const listing: Handler = (request, response) => {
 };
 
 test('list reads every page', async (t) => {
-  const quorate = await clientOf(t, listing, listing);
-  const counters = await all(quorate.list({ prefix: 'shop/' }));
+  const quorate = await clientFor(t, listing, listing);
+  const counters = await Array.fromAsync(quorate.list({ prefix: 'shop/' }));
   t.is(counters.length, 2_500);
   t.deepEqual(counters[0], { name: 'shop/ä 10000', value: 10_000n });
   t.deepEqual(counters.at(-1), { name: 'shop/ä 12499', value: 12_499n });
@@ -96,10 +92,10 @@ test('list reads every page', async (t) => {
 });
 
 test('list starts after the given name and stops at the limit', async (t) => {
-  const quorate = await clientOf(t, listing);
-  const some = await all(quorate.list({ prefix: 'shop/', after: 'shop/ä 10004', limit: 1_200 }));
+  const quorate = await clientFor(t, listing);
+  const some = await Array.fromAsync(quorate.list({ prefix: 'shop/', after: 'shop/ä 10004', limit: 1_200 }));
   t.deepEqual([some.length, some[0]?.value, some.at(-1)?.value], [1_200, 10_005n, 11_204n]);
-  await t.throwsAsync(all(quorate.list({ limit: 0 })), {
+  await t.throwsAsync(Array.fromAsync(quorate.list({ limit: 0 })), {
     message: /^limit must be at least 1; got 0$/,
   });
 });
@@ -136,7 +132,7 @@ test('a watch follows a counter that was restored into a new cluster, where slot
   ];
   const next = scripted(streams, [null, { slot: '1', value: '42' }, { slot: '2', value: '7' }]);
   const values: bigint[] = [];
-  for await (const { value, slot } of (await clientOf(t, next, next)).watch('seats')) {
+  for await (const { value, slot } of (await clientFor(t, next, next)).watch('seats')) {
     values.push(value);
     if (slot === '41') break;
   }
@@ -152,7 +148,7 @@ test('a watch yields each state, resumes after a disconnect, and never goes back
     streaming('stays', 'id: 9\ndata: 0\n\n'),
   ];
   const next = scripted(connections, [{ slot: '5', value: '50' }]);
-  const quorate = await clientOf(t, next, next);
+  const quorate = await clientFor(t, next, next);
   const states = quorate.watch('seats');
   const received = [await states.next(), await states.next(), await states.next()].map(({ value }) => value);
   t.deepEqual(received, [
@@ -170,7 +166,7 @@ test("a watch notices when the counter returns to a lagging node's stale value",
     streaming('stays', 'id: a4\ndata: 40\n\n'),
     streaming('stays', 'id: b12\ndata: 40\n\n'),
   ];
-  const states = (await clientOf(t, scripted(streams, [{ slot: 'b10', value: '60' }]))).watch('seats');
+  const states = (await clientFor(t, scripted(streams, [{ slot: 'b10', value: '60' }]))).watch('seats');
   t.deepEqual((await states.next()).value, { slot: 'a9', value: 60n });
   t.deepEqual((await states.next()).value, { slot: 'b12', value: 40n });
   await states.return(undefined);
@@ -178,7 +174,7 @@ test("a watch notices when the counter returns to a lagging node's stale value",
 
 test('a watch closes its connection when its signal aborts or its loop exits', async (t) => {
   const closed: Promise<unknown>[] = [];
-  const quorate = await clientOf(t, (request, response) => {
+  const quorate = await clientFor(t, (request, response) => {
     closed.push(once(response, 'close'));
     streaming('stays', 'id: 1\ndata: 1\n\n')(request, response);
   });
@@ -196,7 +192,7 @@ test('a watch closes its connection when its signal aborts or its loop exits', a
 // Node.js 26.15 keeps connecting for 10 s after a fetch is aborted.
 test('on Node.js, watches and reports use the same transport as other calls', async (t) => {
   const modes: unknown[] = [];
-  const quorate = await clientOf(t, (request, response) => {
+  const quorate = await clientFor(t, (request, response) => {
     modes.push(request.headers['sec-fetch-mode']);
     response.writeHead(request.url === '/livez' ? 200 : 400).end();
   });
@@ -206,7 +202,7 @@ test('on Node.js, watches and reports use the same transport as other calls', as
 });
 
 test('a watch fails if the response is not an event stream', async (t) => {
-  const quorate = await clientOf(t, (_, response) => response.end('5'));
+  const quorate = await clientFor(t, (_, response) => response.end('5'));
   const message = /returned 200 instead of an event stream: 5$/;
   await t.throwsAsync(quorate.watch('seats').next(), { instanceOf: QuorateError, message });
 });
@@ -216,7 +212,7 @@ test('a watch reports an expired window once, even though the expiry does not ad
     ...[5, 0, 5, 0].map((value) => streaming('ends', `id: 1\ndata: ${value}\n\n`)),
     streaming('stays', 'id: 2\ndata: 1\n\n'),
   ];
-  const quorate = await clientOf(t, scripted(streams, [{ slot: '1', value: '0' }]));
+  const quorate = await clientFor(t, scripted(streams, [{ slot: '1', value: '0' }]));
   const values: bigint[] = [];
   for await (const { value, slot } of quorate.watch('calls')) {
     values.push(value);
@@ -229,5 +225,5 @@ test('a custom fetch is not called as a method, which browsers reject', async (t
   async function fetch(this: unknown) {
     return Response.json({ value: this === undefined ? '1' : '0' });
   }
-  t.is(await new Quorate({ nodes: ['http://a'], fetch }).value('a'), 1n);
+  t.is(await new Quorate({ nodes: ['http://a'], fetch }, new FakeClock()).value('a'), 1n);
 });

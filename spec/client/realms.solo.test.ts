@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { mock } from 'node:test';
 import { promisify } from 'node:util';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
@@ -6,6 +7,7 @@ import test from 'ava';
 // The client reads this when it loads.
 Object.defineProperty(globalThis, 'navigator', { value: { userAgent: 'Mozilla/5.0' } });
 const { instantOf } = await import('../../clients/js/src/arguments.ts');
+const { SYSTEM_CLOCK } = await import('../../clients/js/src/clock.ts');
 const { isBeforeSending } = await import('../../clients/js/src/runtime.ts');
 const { counted, scripted } = await import('./scripted.ts');
 
@@ -25,6 +27,18 @@ test("a counter's name in an error message can't make a request look unsent", (t
   const message =
     'error sending request for url (http://a/counter/SELF_SIGNED_CERT): client error (SendRequest)';
   t.false(isBeforeSending(new TypeError(message)));
+});
+
+test("the client follows an application's mocks of the timers, even if they leave intervals real", (t) => {
+  const timers = () => process.getActiveResourcesInfo().filter((type) => type === 'Timeout').length;
+  const before = timers();
+  mock.timers.enable({ apis: ['setTimeout', 'Date'], now: 0 });
+  t.teardown(() => mock.timers.reset());
+  const times: number[] = [];
+  SYSTEM_CLOCK.setTimeout(() => times.push(SYSTEM_CLOCK.wall()), 50);
+  mock.timers.tick(50);
+  SYSTEM_CLOCK.clear(SYSTEM_CLOCK.setInterval(() => {}, 50));
+  t.deepEqual([times, timers()], [[50], before]);
 });
 
 // In Next.js 16.5.3, that runtime has no `navigator`, and the functions of its `process` throw.

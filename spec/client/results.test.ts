@@ -4,17 +4,15 @@ import {
   jsonReplacer,
   NotCounted,
   OutOfBounds,
-  Quorate,
   QuorateError,
   Unknown,
 } from '../../clients/js/src/quorate.ts';
 import { FakeCluster } from './fake-cluster.ts';
+import { clientOf } from './idle-clock.ts';
 import { scripted } from './scripted.ts';
 
 async function start(t: ExecutionContext) {
-  const cluster = await FakeCluster.start(t, 1);
-  cluster.frozenAt = Date.now();
-  return new Quorate({ nodes: cluster.urls, timeout: 60_000, attemptTimeout: 60_000 });
+  return clientOf(t, (await FakeCluster.start(t, 1)).urls);
 }
 
 const roundTrip = (result: unknown) => JSON.parse(JSON.stringify(result));

@@ -1,6 +1,8 @@
 /** A client whose responses come from a script instead of the network. */
+import type { Clock } from '../../clients/js/src/clock.ts';
 import { ATTEMPT_TIMEOUT_MS } from '../../clients/js/src/limits.ts';
 import { Quorate, type QuorateOptions } from '../../clients/js/src/quorate.ts';
+import { IdleClock } from './idle-clock.ts';
 
 export interface Sent {
   readonly url: string;
@@ -26,12 +28,24 @@ interface Batched {
   readonly sequence?: string;
 }
 
-/** Calls `respond` for each request, including each one in a batch. `sizes` has the number of them in each HTTP request. */
-export function scripted(respond: Responder, options: Partial<QuorateOptions> = {}) {
+/**
+ * Calls `respond` for each request, including each one in a batch. `sizes` has the number of them in each HTTP request.
+ * By default, the client skips its backoffs, and no request times out.
+ */
+export function scripted(
+  respond: Responder,
+  options: Partial<QuorateOptions> = {},
+  clock: Clock = new IdleClock(),
+) {
   const sent: Sent[] = [];
   const sizes: number[] = [];
   /** The HTTP requests that have neither a response nor been aborted. */
   const open = new Set<unknown>();
+  const idle = clock instanceof IdleClock ? clock : null;
+  const close = (signal: unknown) => {
+    open.delete(signal);
+    idle?.ended(signal);
+  };
   const serve = async (
     url: string,
     method: string | undefined,
@@ -45,45 +59,49 @@ export function scripted(respond: Responder, options: Partial<QuorateOptions> = 
     sent.push(one);
     return Promise.resolve(one).then(respond);
   };
-  const quorate = new Quorate({
-    nodes: ['http://a', 'http://b', 'http://c'],
-    // With the default, a timeout would also send requests that measure the distances.
-    attemptTimeout: ATTEMPT_TIMEOUT_MS,
-    ...options,
-    fetch: (url, { method, headers, body, signal } = {}) =>
-      new Promise((resolve, reject) => {
-        open.add(signal);
-        signal?.addEventListener('abort', () => {
-          open.delete(signal);
-          reject(signal.reason);
-        });
-        const { origin, pathname } = new URL(String(url));
-        const batch: Batched[] | null =
-          pathname === '/counters/batch' ? JSON.parse(String(body)).requests : null;
-        sizes.push(batch?.length ?? 1);
-        const fields = new Headers(headers);
-        const response =
-          batch === null
-            ? serve(
-                String(url),
-                method,
-                fields.get('Idempotency-Key') ?? fields.get('Idempotency-Sequence') ?? '',
-                body,
-                signal,
-              )
-            : linesOf(
-                batch.map((one) =>
-                  serve(
-                    origin + one.path,
-                    one.method,
-                    one.key ? `"${one.key}"` : (one.sequence ?? ''),
-                    one.body,
+  const quorate = new Quorate(
+    {
+      nodes: ['http://a', 'http://b', 'http://c'],
+      // With the default, a timeout would also send requests that measure the distances.
+      attemptTimeout: ATTEMPT_TIMEOUT_MS,
+      ...options,
+      fetch: (url, { method, headers, body, signal } = {}) =>
+        new Promise((resolve, reject) => {
+          open.add(signal);
+          idle?.began(signal);
+          signal?.addEventListener('abort', () => {
+            close(signal);
+            reject(signal.reason);
+          });
+          const { origin, pathname } = new URL(String(url));
+          const batch: Batched[] | null =
+            pathname === '/counters/batch' ? JSON.parse(String(body)).requests : null;
+          sizes.push(batch?.length ?? 1);
+          const fields = new Headers(headers);
+          const response =
+            batch === null
+              ? serve(
+                  String(url),
+                  method,
+                  fields.get('Idempotency-Key') ?? fields.get('Idempotency-Sequence') ?? '',
+                  body,
+                  signal,
+                )
+              : linesOf(
+                  batch.map((one) =>
+                    serve(
+                      origin + one.path,
+                      one.method,
+                      one.key ? `"${one.key}"` : (one.sequence ?? ''),
+                      one.body,
+                    ),
                   ),
-                ),
-              );
-        response.then(resolve, reject).then(() => open.delete(signal));
-      }),
-  });
+                );
+          response.then(resolve, reject).then(() => close(signal));
+        }),
+    },
+    clock,
+  );
   return { quorate, sent, sizes, open };
 }
 
@@ -142,7 +160,7 @@ export const problem =
 
 /** Returns each response once, and 200 after that. */
 export function respondingWith(...responses: Responder[]) {
-  return scripted((sent) => (responses.shift() ?? counted)(sent), { timeout: 60_000 });
+  return scripted((sent) => (responses.shift() ?? counted)(sent));
 }
 
 export const silent: Responder = () => new Promise(() => {});
@@ -152,3 +170,19 @@ export const failed =
   (code: string): Responder =>
   () =>
     Promise.reject(new TypeError('fetch failed', { cause: Object.assign(new Error(code), { code }) }));
+
+export const held: Responder = () =>
+  Response.json(
+    { value: '0', held: '5', status: 'held', amount: '5' },
+    { headers: { 'Counter-Outcome': 'counted' } },
+  );
+
+export const hostOf = ({ url }: { readonly url: string }) => new URL(url).host;
+
+export const charges = (...names: string[]) => names.map((name) => ({ name, amount: 1 }));
+
+/** Returns a function that sends a request through a middleware that fails open. */
+export function checkOf({ middleware }: Quorate) {
+  const handler = middleware.fetch({ name: () => 'a', fail: 'open', onError() {} })(() => new Response());
+  return () => handler(new Request('http://app'));
+}

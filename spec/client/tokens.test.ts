@@ -1,16 +1,18 @@
 import test, { type ExecutionContext } from 'ava';
-import { SYSTEM_CLOCK } from '../../clients/js/src/clock.ts';
 import { Node } from '../../clients/js/src/node.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../clients/js/src/quorate.ts';
 import { Authenticator } from '../../src/service/auth/authenticator.ts';
+import { FakeClock } from '../fake-clock.ts';
 import { listOf, tokensOf } from '../service/auth/access.ts';
+import { until } from '../until.ts';
 import { FakeCluster } from './fake-cluster.ts';
+import { clientOf, networkClock } from './idle-clock.ts';
 
 const RIGHTS = { shop: { read: ['shop/'], add: ['shop/'] } };
 
 test('the client sends its token with every request', async (t) => {
   const { urls: nodes } = await FakeCluster.start(t, 2, new Authenticator(tokensOf(RIGHTS)));
-  const quorate = new Quorate({ nodes, token: 'shop' });
+  const quorate = clientOf(t, nodes, { token: 'shop' });
   t.is((await quorate.add('shop/a', 5)).value, 5n);
   t.is(await quorate.value('shop/a'), 5n);
   for await (const { value } of quorate.watch('shop/a')) {
@@ -18,7 +20,7 @@ test('the client sends its token with every request', async (t) => {
     break;
   }
   await t.throwsAsync(quorate.add('a'), { instanceOf: NotCounted, code: 'not-allowed' });
-  const anonymous = new Quorate({ nodes });
+  const anonymous = clientOf(t, nodes);
   await t.throwsAsync(anonymous.add('shop/a'), { instanceOf: NotCounted, code: 'token-needed' });
   await t.throwsAsync(anonymous.value('shop/a'), { instanceOf: QuorateError, code: 'token-needed' });
 });
@@ -30,11 +32,13 @@ test('the outcome of a write is unknown if the token is revoked before the retry
     tokens.replace([]);
     return 'response lost';
   };
-  const quorate = new Quorate({ nodes: cluster.urls, token: 'shop', attemptTimeout: 50 });
-  await t.throwsAsync(quorate.add('shop/a'), {
-    instanceOf: Unknown,
-    message: /returned 401/,
-  });
+  const clock = networkClock(t);
+  const added = new Quorate({ nodes: cluster.urls, token: 'shop' }, clock).add('shop/a');
+  await until(() => cluster.received.length > 0);
+  await Promise.all([
+    clock.timeOutAttempts(),
+    t.throwsAsync(added, { instanceOf: Unknown, message: /returned 401/ }),
+  ]);
   t.is(cluster.received.length, 1);
 });
 
@@ -50,12 +54,7 @@ async function workDuringReload(
     3,
     files.map((tokens) => new Authenticator(tokens)),
   );
-  const quorate = new Quorate({
-    nodes: cluster.urls,
-    token: 'shop',
-    timeout: 60_000,
-    attemptTimeout: 60_000,
-  });
+  const quorate = clientOf(t, cluster.urls, { token: 'shop' });
   await quorate.withHold('shop/a', 5, {}, () => {
     for (const index of reloaded) files[index]?.replace(listOf(rights));
   });
@@ -91,7 +90,7 @@ test('a write is known not to be applied if no connection was made or the certif
     [{ code: 'ECONNRESET' }, true],
   ] as const;
   for (const [cause, isSent] of cases) {
-    const node = new Node(SYSTEM_CLOCK, 'https://a', {}, () =>
+    const node = new Node(new FakeClock(), 'https://a', {}, () =>
       Promise.reject(new TypeError('fetch failed', { cause })),
     );
     const attempt = {

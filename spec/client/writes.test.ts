@@ -2,21 +2,22 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
-import { SYSTEM_CLOCK } from '../../clients/js/src/clock.ts';
+import { ATTEMPT_TIMEOUT_MS } from '../../clients/js/src/limits.ts';
 import { Nodes } from '../../clients/js/src/nodes.ts';
 import { NotCounted, OutOfBounds, Quorate } from '../../clients/js/src/quorate.ts';
 import { freePorts } from '../../testbed/cluster/processes.ts';
-import { FakeCluster, type Received } from './fake-cluster.ts';
-import { counted, type Sent, scripted } from './scripted.ts';
+import { FakeClock } from '../fake-clock.ts';
+import { until } from '../until.ts';
+import { FakeCluster, NO_TIMEOUTS, type Received } from './fake-cluster.ts';
+import { clientOf, networkClock } from './idle-clock.ts';
+import { counted, scripted } from './scripted.ts';
 
-/** For tests that count requests: long timeouts keep a busy machine from causing retries. */
-const patient = (nodes: string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 5_000 });
 const keyOf = ({ key }: Received) => `${key?.id}/${key?.sequence?.number}`;
 const sumOf = ({ step }: Received) => (step.type === 'add' ? step.amount : null);
 
 test('increments of a counter without a policy share one request, and each call gets its own value', async (t) => {
   const { urls, received } = await FakeCluster.start(t);
-  const quorate = patient(urls);
+  const quorate = clientOf(t, urls);
   const amounts = Array.from({ length: 100 }, (_, index) => index);
   const burst = (name: string) => Promise.all(amounts.map((amount) => quorate.add(name, amount)));
   await burst('new');
@@ -33,7 +34,7 @@ test('increments of a counter without a policy share one request, and each call 
 
 test('increments made while a request is in flight share the next request, which uses the next sequence number', async (t) => {
   const cluster = await FakeCluster.start(t);
-  const quorate = patient(cluster.urls);
+  const quorate = clientOf(t, cluster.urls);
   const later: Promise<unknown>[] = [];
   cluster.arrived = () => {
     cluster.arrived = () => {};
@@ -48,7 +49,7 @@ test('increments made while a request is in flight share the next request, which
 
 test('a sum is split so that it stays within the digit limit', async (t) => {
   const { urls, received } = await FakeCluster.start(t);
-  const quorate = patient(urls);
+  const quorate = clientOf(t, urls);
   const large = 9n * 10n ** 29n;
   await Promise.all([quorate.add('seats', large), quorate.add('seats', large)]);
   t.deepEqual(received.map(sumOf), [large, large]);
@@ -56,7 +57,7 @@ test('a sum is split so that it stays within the digit limit', async (t) => {
 
 test('a negative amount without min is rejected instead of being hidden in a sum', async (t) => {
   const { urls, received } = await FakeCluster.start(t);
-  const quorate = patient(urls);
+  const quorate = clientOf(t, urls);
   const sum = quorate.add('seats', 5);
   await t.throwsAsync(quorate.add('seats', -1), {
     instanceOf: NotCounted,
@@ -69,8 +70,12 @@ test('a negative amount without min is rejected instead of being hidden in a sum
 test('a write whose response is lost is retried at another node with the same key and applied once', async (t) => {
   const cluster = await FakeCluster.start(t);
   cluster.fault = () => (cluster.received.length === 1 ? 'response lost' : null);
-  const quorate = new Quorate({ nodes: cluster.urls, timeout: 60_000, attemptTimeout: 300 });
-  t.is((await quorate.add('seats', 2)).value, 2n);
+  const clock = networkClock(t);
+  const quorate = new Quorate({ nodes: cluster.urls }, clock);
+  const added = quorate.add('seats', 2);
+  await until(() => cluster.value('seats') === 2n);
+  await clock.timeOutAttempts();
+  t.is((await added).value, 2n);
   t.true(new Set(cluster.received.map(({ node }) => node)).size > 1);
   t.is(new Set(cluster.received.map(keyOf)).size, 1);
   // The key is reused with the next sequence number.
@@ -82,7 +87,7 @@ test('a write whose response is lost is retried at another node with the same ke
 
 test('each bounded write is sent on its own, and exceeding a bound throws OutOfBounds with the value', async (t) => {
   const { urls, received } = await FakeCluster.start(t);
-  const quorate = patient(urls);
+  const quorate = clientOf(t, urls);
   const calls = Array.from({ length: 5 }, () => quorate.add('seats', 2, { max: 7 }));
   const results = await Promise.allSettled(calls);
   t.is(results.filter(({ status }) => status === 'fulfilled').length, 3);
@@ -105,10 +110,10 @@ test('a set whose response is lost is retried without overwriting a later write'
     const response = await fetch(...request);
     if (!isFirst) return response;
     isFirst = false;
-    await patient(cluster.urls).add('c', 1);
+    await clientOf(t, cluster.urls).add('c', 1);
     throw new Error('connection reset');
   };
-  const quorate = new Quorate({ nodes: cluster.urls, timeout: 60_000, fetch: loseFirstResponse });
+  const quorate = clientOf(t, cluster.urls, { fetch: loseFirstResponse });
   t.like(await quorate.set('c', -5), { value: -5n, ttlMs: null });
   t.deepEqual(await quorate.get('c'), { value: -4n, ttlMs: null });
 });
@@ -116,19 +121,19 @@ test('a set whose response is lost is retried without overwriting a later write'
 test('set rejects options that would silently drop the TTL', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
   for (const options of [60, { window: '60s' }, { ttl: 0 }, { ttl: null }, { ttl: '' }])
-    await t.throwsAsync(patient(cluster.urls).set('c', 1, options as never), { name: 'NotCounted' });
+    await t.throwsAsync(clientOf(t, cluster.urls).set('c', 1, options as never), { name: 'NotCounted' });
   t.deepEqual(cluster.received, []);
 });
 
 test('windows and rate limits report the time remaining', async (t) => {
   const { urls } = await FakeCluster.start(t);
-  const quorate = patient(urls);
+  const quorate = clientOf(t, urls);
   const { ttlMs } = await quorate.add('alice', 1, { max: 1, window: '60s' });
-  t.true(ttlMs !== null && ttlMs > 50_000 && ttlMs <= 60_000);
+  t.is(ttlMs, 60_000);
   const full = await t.throwsAsync(quorate.add('alice', 1, { max: 1, window: 60_000 }), {
     instanceOf: OutOfBounds,
   });
-  t.true(Number(full?.retryAfter) > 50);
+  t.is(full?.retryAfter, 60);
   const limits = [
     { max: 5, window: '1m' },
     { max: 7, window: '1d' },
@@ -143,8 +148,8 @@ test('windows and rate limits report the time remaining', async (t) => {
 test('calendar limits and token buckets reject a write until they have capacity, which quota reports', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
   // It is 23:00 on the 30th in Tokyo.
-  cluster.frozenAt = Date.parse('2027-01-30T14:00:00Z');
-  const quorate = patient(cluster.urls);
+  cluster.now = Date.parse('2027-01-30T14:00:00Z');
+  const quorate = clientOf(t, cluster.urls);
   const plan = {
     limits: [
       { max: 10, window: 'month' },
@@ -169,7 +174,7 @@ test('calendar limits and token buckets reject a write until they have capacity,
   const bucket = { rate: { count: 1, period: '2s', burst: 3 } };
   await quorate.add('bucket', 3, bucket);
   t.like(await t.throwsAsync(quorate.add('bucket', 1, bucket)), { counter: 'bucket', retryAfter: 2 });
-  cluster.frozenAt += 4_000;
+  cluster.now += 4_000;
   t.is((await quorate.quota('bucket', bucket)).remaining, 2n);
   // A `+` would reach the node as a space if it weren't encoded.
   await quorate.add('zone', 1, { limits: [{ max: 1, window: 'day' }], zone: 'Etc/GMT+5' });
@@ -185,7 +190,8 @@ test('the number of requests in flight is limited, and each of them uses one seq
       inFlight -= 1;
       return counted(one);
     },
-    { timeout: 60_000 },
+    {},
+    new FakeClock(),
   );
   await Promise.all(Array.from({ length: 300 }, () => quorate.add('seats', 1, { max: 1_000 })));
   t.deepEqual([sent.length, peak, new Set(sent.map(({ id }) => id)).size], [300, 128, 128]);
@@ -193,7 +199,7 @@ test('the number of requests in flight is limited, and each of them uses one seq
 
 test('writes beyond the pending limit are rejected', async (t) => {
   const { urls } = await FakeCluster.start(t);
-  const quorate = patient(urls);
+  const quorate = clientOf(t, urls);
   const calls = Array.from({ length: 10_000 }, () => quorate.add('seats'));
   await t.throwsAsync(quorate.add('seats'), { instanceOf: NotCounted, code: 'too-many-calls' });
   t.is((await Promise.all(calls)).at(-1)?.value, 10_000n);
@@ -202,8 +208,8 @@ test('writes beyond the pending limit are rejected', async (t) => {
 
 test('a request to a closed port is reported as not sent', async (t) => {
   const [port] = await freePorts(1);
-  const nodes = new Nodes(SYSTEM_CLOCK, [`http://127.0.0.1:${port}`], 5_000, fetch);
-  for await (const attempt of nodes.attempts('seats', performance.now() + 60_000)) {
+  const nodes = new Nodes(new FakeClock(), [`http://127.0.0.1:${port}`], 5_000, fetch);
+  for await (const attempt of nodes.attempts('seats', Infinity)) {
     const reply = await nodes.request(attempt, {
       method: 'POST',
       path: '/counter/seats',
@@ -217,22 +223,21 @@ test('a request to a closed port is reported as not sent', async (t) => {
 });
 
 test('a response that arrived while the event loop was blocked does not time out', async (t) => {
-  const { quorate, sent } = scripted(
-    () =>
-      new Promise((resolve) => {
-        // Timers fire between the two callbacks.
-        setImmediate(() => setImmediate(() => resolve(counted({} as Sent))));
-        const from = performance.now();
-        while (performance.now() - from < 60);
-      }),
-    { attemptTimeout: 50 },
-  );
-  await quorate.add('seats');
+  const clock = new FakeClock();
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const { quorate, sent } = scripted((one) => promise.then(() => counted(one)), {}, clock);
+  const added = quorate.add('seats');
+  await until(() => sent.length > 0);
+  clock.freeze(2 * ATTEMPT_TIMEOUT_MS);
+  // The timers that are due fire before the response is read.
+  await clock.elapse(0);
+  resolve();
+  await added;
   t.is(sent.length, 1);
 });
 
 test('redirects are not followed, because the resulting GET would look like a successful write', async (t) => {
-  const server = createServer((request, response) => {
+  const server = createServer(NO_TIMEOUTS, (request, response) => {
     response.setHeader('Counter-Outcome', 'counted');
     if (request.method === 'GET') response.end('{"value":"5","slot":"a"}');
     else response.writeHead(301, { Location: '/other', 'Counter-Outcome': 'not-counted' }).end();
@@ -240,7 +245,7 @@ test('redirects are not followed, because the resulting GET would look like a su
   t.teardown(() => server.close().closeAllConnections());
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  await t.throwsAsync(patient([`http://127.0.0.1:${port}`]).add('seats'), { instanceOf: NotCounted });
+  await t.throwsAsync(clientOf(t, [`http://127.0.0.1:${port}`]).add('seats'), { instanceOf: NotCounted });
 });
 
 test('a saturating add is never summed, and reports what a plan let it apply', async (t) => {

@@ -195,7 +195,7 @@ test('a retry at another node gets the same status, body and headers for 24 hour
     ['DELETE', '', 200, {}],
   ] as const;
   const sendAll = async (node: number, time: number) => {
-    cluster.frozenAt = time;
+    cluster.now = time;
     const replies = [];
     for (const [at, [method, query]] of requests.entries())
       replies.push(await send(node, method, query, `${at}`));
