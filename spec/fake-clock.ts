@@ -9,8 +9,8 @@ export class FakeClock implements Clock {
   readonly #wall: { now: number };
   /** Not 0, which code may use for "long ago". */
   #monotonic = 1_000_000;
-  /** When each timer is due, in the order in which they were set. */
-  readonly #due = new Map<FakeTimer, number>();
+  /** The pending timers, by when they are due, and then in the order in which they were set. Some tests have ten thousand. */
+  readonly #due: FakeTimer[] = [];
 
   /** A test can make the wall clock jump by changing `wall.now`. That fires no timer, as on a real machine. */
   constructor(wall = { now: START_TIME }) {
@@ -28,7 +28,7 @@ export class FakeClock implements Clock {
   readonly clear = (timer: unknown): void => {
     if (!(timer instanceof FakeTimer)) return;
     timer.isCleared = true;
-    this.#due.delete(timer);
+    this.#remove(timer);
   };
 
   readonly pause = (ms: number, { signal }: PauseOptions = {}): Promise<void> =>
@@ -54,7 +54,12 @@ export class FakeClock implements Clock {
 
   /** How long each pending timer still has to wait, shortest first. */
   get pending(): number[] {
-    return [...this.#due.values()].map((at) => at - this.#monotonic).sort((a, b) => a - b);
+    return this.#due.map(({ dueAt }) => dueAt - this.#monotonic);
+  }
+
+  /** The first of `pending`, or Infinity. */
+  get untilNext(): number {
+    return (this.#due[0]?.dueAt ?? Infinity) - this.#monotonic;
   }
 
   /** Lets `ms` pass, and fires the timers that become due, in order. No promise or I/O runs between two of them. */
@@ -78,15 +83,14 @@ export class FakeClock implements Clock {
 
   /** Moves to the next timer and fires it. If none is due by `end`, moves there and returns false. */
   #fireNext(end: number): boolean {
-    let [next, at]: [FakeTimer | null, number] = [null, end];
-    for (const [timer, due] of this.#due)
-      if (due < at || (due === at && next === null)) [next, at] = [timer, due];
+    const [first] = this.#due;
+    const next = first !== undefined && first.dueAt <= end ? first : null;
     // A timer may have advanced the clock itself, to stand for slow work.
-    const passed = Math.max(0, at - this.#monotonic);
+    const passed = Math.max(0, (next?.dueAt ?? end) - this.#monotonic);
     this.#wall.now += passed;
     this.#monotonic += passed;
     if (next === null) return false;
-    this.#due.delete(next);
+    this.#due.shift();
     if (next.repeats) next.refresh();
     next.run();
     return true;
@@ -96,10 +100,27 @@ export class FakeClock implements Clock {
     // Node.js treats delays like this too.
     const delay = ms >= 1 && ms < 2 ** 31 ? Math.ceil(ms) : 1;
     const timer: FakeTimer = new FakeTimer(run, repeats, () => {
-      this.#due.delete(timer);
-      this.#due.set(timer, this.#monotonic + delay);
+      this.#remove(timer);
+      timer.dueAt = this.#monotonic + delay;
+      this.#due.splice(this.#countDueBy(timer.dueAt), 0, timer);
     });
     return timer.refresh();
+  }
+
+  #remove(timer: FakeTimer): void {
+    const index = this.#due.indexOf(timer, this.#countDueBy(timer.dueAt - 1));
+    if (index >= 0) this.#due.splice(index, 1);
+  }
+
+  /** How many timers are due at or before `time`. */
+  #countDueBy(time: number): number {
+    let [low, high] = [0, this.#due.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if ((this.#due[middle] as FakeTimer).dueAt <= time) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 }
 
@@ -107,6 +128,7 @@ class FakeTimer implements Timer {
   readonly run: () => void;
   readonly repeats: boolean;
   isCleared = false;
+  dueAt = Infinity;
   readonly #schedule: () => void;
 
   constructor(run: () => void, repeats: boolean, schedule: () => void) {

@@ -56,7 +56,7 @@ export class IdleClock implements Clock {
       // The client first reacts to what has happened, which may start a request.
       await nextTurn();
       if (this.#isStopped || this.#requests.size > 0) break;
-      const [ms = Infinity] = this.#clock.pending;
+      const ms = this.#clock.untilNext;
       if (ms > MAX_PAUSE_MS) break;
       this.#clock.advance(ms);
     }

@@ -44,9 +44,8 @@ export async function later<T>(promise: Promise<T>): Promise<T> {
   };
   promise.then(settled, settled);
   for (await nextTurn(); !isSettled; await nextTurn()) {
-    const [milliseconds] = clock.pending;
-    if (milliseconds === undefined) throw new Error('the promise is still pending, but no timer is');
-    clock.advance(Math.max(0, milliseconds));
+    if (clock.untilNext === Infinity) throw new Error('the promise is still pending, but no timer is');
+    clock.advance(Math.max(0, clock.untilNext));
   }
   return promise;
 }
