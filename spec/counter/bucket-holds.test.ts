@@ -1,30 +1,9 @@
 /** Holds on token buckets (docs/internals/state-machine.md, "Holds", rule 6). */
 import test from 'ava';
-import * as fc from 'fast-check';
 import { ANY_REQUEST } from '../../src/counter/entries/digest.ts';
 import { type Bounds, UNBOUNDED } from '../../src/counter/limits/bounds.ts';
-import type { BatchedOperation } from '../../src/counter/operation.ts';
-import { zero } from '../../src/counter/state/state.ts';
-import { visibleValue } from '../../src/counter/value.ts';
-import { quotaOf, remainingIn } from '../../src/service/api/quotas.ts';
-import { FakeRows, runOn } from './batches.ts';
+import { limits, setUp } from './bucket.ts';
 import { add, commit, hold, onHold, rate, resize, voidHold } from './operations.ts';
-
-/** Holds 100 tokens, and gains one every 10 ms. */
-const BUCKET = rate(100n, 1_000);
-const limits = [BUCKET];
-
-function setUp() {
-  const stored = new FakeRows();
-  let state = zero;
-  const send = (now: number, operation: BatchedOperation) => {
-    const next = runOn(stored, state, now, operation);
-    ({ state } = next);
-    return next.results[0]?.type === 'counted';
-  };
-  const tokensAt = (now: number) => remainingIn(quotaOf(BUCKET, visibleValue(state, now), now));
-  return { stored, send, tokensAt };
-}
 
 test('long calls get as many tokens with holds as with additions', (t) => {
   const { send } = setUp();
@@ -121,39 +100,4 @@ test('a hold that is not prepaid takes its tokens when it is committed', (t) => 
   t.is(tokensAt(100), 30n);
   send(100, commit('old', 20n));
   t.is(tokensAt(100), 40n);
-});
-
-test('no interval counts more than the burst and its refill, if holds are dated by their placement', async (t) => {
-  const step = fc.record({
-    type: fc.constantFrom('add', 'hold', 'hold', 'commit', 'void'),
-    amount: fc.constantFrom(10n, 20n, 50n, 100n),
-    pause: fc.constantFrom(0, 0, 0, 100, 400),
-    ttl: fc.constantFrom(1_000, 60_000),
-    pick: fc.nat(2),
-  });
-  const property = fc.property(fc.array(step, { minLength: 40 }), (steps) => {
-    const { send } = setUp();
-    const counted: { time: number; amount: bigint }[] = [];
-    const open: { id: string; time: number; amount: bigint }[] = [];
-    let time = 0;
-    for (const [id, { type, amount, pause, ttl, pick }] of Object.entries(steps)) {
-      time += pause;
-      if (type === 'add' && send(time, { ...add(amount), limits })) counted.push({ time, amount });
-      if (type === 'hold' && send(time, hold(id, amount, { limits, ttl }))) open.push({ id, time, amount });
-      for (const one of type === 'commit' || type === 'void' ? open.splice(pick, 1) : []) {
-        const used = type === 'void' ? 0n : (one.amount * amount) / 100n;
-        send(time, type === 'void' ? voidHold(one.id) : commit(one.id, used));
-        counted.push({ time: one.time, amount: used });
-      }
-    }
-    const all = [...counted, ...open].sort((a, b) => a.time - b.time);
-    return all.every((first, from) => {
-      let sum = 0n;
-      return all.slice(from).every((last) => {
-        sum += last.amount;
-        return sum <= 100 + (last.time - first.time) / 10;
-      });
-    });
-  });
-  await t.notThrowsAsync(fc.assert(property));
 });

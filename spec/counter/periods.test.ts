@@ -1,63 +1,16 @@
 /** Closed periods, modes and thresholds in the state machine. */
 
 import test from 'ava';
-import * as fc from 'fast-check';
 import { FINAL_AFTER_MS, MAX_CLOSED_PERIODS, PURGE_DELAY_MS } from '../../src/base/limits.ts';
-import { boundsAt } from '../../src/counter/limits/bounds.ts';
 import { periodStart } from '../../src/counter/limits/calendar.ts';
-import type { Limit } from '../../src/counter/limits/meters.ts';
 import { usageOf } from '../../src/counter/limits/usage.ts';
-import { decodeState } from '../../src/counter/machine.ts';
-import { applyOperation, type BatchedOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { ERASE } from '../../src/counter/ops/erase.ts';
-import { deadAt, valueIn, zero } from '../../src/counter/state/state.ts';
+import { deadAt } from '../../src/counter/state/state.ts';
 import { encodeState } from '../../src/counter/state/state-format.ts';
-import { summaryOf, valueAt } from '../../src/counter/value.ts';
-import { FakeRows, keyed, loaded, runOn } from './batches.ts';
-import { add, commit, extend, hold, rate, resize } from './operations.ts';
-
-const [HOUR, DAY] = [3_600_000, 86_400_000];
-const month = (index: number) => Date.UTC(2027, index);
-const [JAN, FEB, MAR] = [month(0), month(1), month(2)];
-const RESET: Operation = { type: 'set', total: 0n, expiry: null, only: [] };
-const expireIn = (time: number): Operation => ({
-  type: 'expire',
-  expiry: { type: 'in', time, keepsFirst: false },
-  only: [],
-});
-
-function charge(amount: bigint, now: number, calendar = 'month/1/UTC', history = 12) {
-  const limit: Limit = { type: 'calendar', max: 100n, calendar, ends: [0, 0], history };
-  return boundsAt({ ...add(amount), limits: [limit] }, now);
-}
-
-class Customer {
-  state = zero;
-  readonly stored = new FakeRows();
-
-  run(now: number, ...operations: BatchedOperation[]) {
-    const { state, results } = runOn(this.stored, this.state, now, ...operations);
-    this.state = decodeState(encodeState(state));
-    return results;
-  }
-
-  add(now: number, amount: bigint) {
-    return this.run(now, charge(amount, now));
-  }
-
-  rows(now: number) {
-    return usageOf(loaded(this.state, this.stored), now).map(({ start, end, used }) => [start, end, used]);
-  }
-
-  /** The sum of the rows of the period that starts at `from`. */
-  billed(from: number, now: number) {
-    return usageOf(loaded(this.state, this.stored), now).reduce(
-      (sum, { start, used }) => (start === from ? sum + used : sum),
-      0n,
-    );
-  }
-}
+import { keyed, loaded } from './batches.ts';
+import { Customer, charge, DAY, expireIn, FEB, HOUR, JAN, MAR, month, RESET } from './billed-customer.ts';
+import { add, commit, extend, hold, rate } from './operations.ts';
 
 test('a period starts at its boundary, wherever its first write falls', (t) => {
   t.is(periodStart('month/31/UTC', MAR), MAR - DAY);
@@ -161,39 +114,6 @@ test('after a fixed TTL ends, a commit still counts in the period of its hold', 
   t.like(usageOf(customer.state, now), [{ used: 6n, held: 0n, isFinal: true }]);
 });
 
-test('history adds up to what was counted, whatever resets the counter', async (t) => {
-  const writes = {
-    add: (_id: string, now: number) => [charge(3n, now)],
-    hold: (id: string, now: number) => [hold(id, 5n, { limits: charge(0n, now).limits, ttl: 12 * HOUR })],
-    resize: (id: string) => [resize(id, 7n, 1)],
-    set: () => [RESET],
-    delete: () => [DELETE],
-    expire: () => [expireIn(1_000)],
-  };
-  const kind = fc.constantFrom(...(Object.keys(writes) as (keyof typeof writes)[]), 'commit', 'commit');
-  const step = fc.tuple(kind, fc.nat(7), fc.constantFrom(0, 0, 0, 2_000, 2_000, HOUR, 9 * HOUR));
-  const property = fc.property(fc.array(step, { minLength: 200, maxLength: 400 }), (steps) => {
-    const customer = new Customer();
-    const committed = new Set<string>();
-    let [now, counted] = [FEB - DAY, 0n];
-    for (const [kind, job, elapsed] of steps) {
-      now += elapsed;
-      // An ID is remembered for a day. These change at noon, so that holds cross the end of the month.
-      const id = `${Math.round(now / DAY)}.${job}`;
-      const [result] = customer.run(now, ...(kind === 'commit' ? [commit(id, 6n)] : writes[kind](id, now)));
-      if (result?.type !== 'counted') continue;
-      if (kind === 'add') counted += 3n;
-      if (kind === 'commit') committed.add(id);
-    }
-    const billed = usageOf(loaded(customer.state, customer.stored), now).reduce(
-      (sum, { used }) => sum + used,
-      0n,
-    );
-    t.is(billed, counted + 6n * BigInt(committed.size));
-  });
-  await fc.assert(property, { numRuns: 20, endOnFailure: true });
-});
-
 test('a year of monthly history adds less than 150 bytes to a state', (t) => {
   const customer = new Customer();
   customer.add(JAN, 1n);
@@ -222,25 +142,4 @@ test('only the write or the commit that reaches a threshold reports it', (t) => 
   const writes = [49n, 1n, 1n].map((amount) => ({ ...add(amount), ...bounds }));
   t.like(customer.run(JAN, ...writes), [none, reached(50), none]);
   t.like(customer.run(JAN, hold('job', 30n, bounds), commit('job')), [none, reached(80)]);
-});
-
-test("an origin gets the proposer's results from a summary of the closed periods", async (t) => {
-  const calendar = fc.constantFrom('hour/1/UTC', 'day/1/UTC', 'day/1/Asia/Kolkata');
-  const step = fc.tuple(fc.constantFrom(0, -100, HOUR, DAY), fc.bigInt(-20n, 110n), calendar, fc.nat(3));
-  const property = fc.property(fc.array(step, { minLength: 20 }), (steps) => {
-    let [now, value] = [JAN, valueIn(zero)];
-    for (const [elapsed, amount, name, history] of steps) {
-      now += elapsed;
-      const operation: Operation =
-        history === 0 ? RESET : { ...charge(amount, now, name, history), expiry: { type: 'idle', time: 1 } };
-      const full = applyOperation(value, operation, now);
-      const replayed = applyOperation(summaryOf(valueAt(value, now), now), operation, now);
-      t.deepEqual(
-        { ...replayed, value: summaryOf(replayed.value, now, true) },
-        { ...full, value: summaryOf(full.value, now, true) },
-      );
-      value = full.value;
-    }
-  });
-  await fc.assert(property, { numRuns: 30 });
 });

@@ -432,7 +432,7 @@ export const SCRIPTED_ENTRIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/limits/meters.ts',
     from: 'end > after',
     to: 'end > now',
-    test: ['counter/changing-limits.test.ts', 'each period has one quota'],
+    test: ['counter/changing-limits.slow.test.ts', 'each period has one quota'],
   },
   {
     name: 'a closed period is purged too early',
@@ -440,7 +440,7 @@ export const SCRIPTED_ENTRIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/state/state.ts',
     from: ', closedUntil(state)',
     to: '',
-    test: ['counter/changing-limits.test.ts', 'each period has one quota'],
+    test: ['counter/changing-limits.slow.test.ts', 'each period has one quota'],
   },
   {
     name: 'the meters that end last are dropped',
@@ -448,7 +448,7 @@ export const SCRIPTED_ENTRIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/limits/bounds.ts',
     from: 'a.ends - b.ends',
     to: 'b.ends - a.ends',
-    test: ['counter/changing-limits.test.ts', 'a third plan drops'],
+    test: ['counter/changing-limits.slow.test.ts', 'a third plan drops'],
   },
   {
     name: 'a catch-up omits the rows above its target',

@@ -1,6 +1,6 @@
 import type { TestedMutant } from './mutant.ts';
 
-const [SWEEP, SWEEPER_TEST] = ['counter/ops/sweep.ts', 'service/api/sweeper.test.ts'];
+const [SWEEP, SWEEPER_TEST] = ['counter/ops/sweep.ts', 'service/api/sweeper.slow.test.ts'];
 const [UNDONE, IMPORT_TEST] = ['counter/entries/undone.ts', 'app/cli/bring-back.slow.test.ts'];
 
 export const SWEEP_MUTANTS: readonly TestedMutant[] = [

@@ -137,7 +137,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/value.ts',
     from: 'if (ttl === null) return exists;',
     to: 'if (ttl === null) return false;',
-    test: ['service/api/gateway-checks.test.ts', 'http: a check leaves a counter with no TTL'],
+    test: ['service/api/gateway-checks.slow.test.ts', 'http: a check leaves a counter with no TTL'],
   },
   {
     name: 'a clock that is behind applies an ended plan in the first period with usage',
@@ -161,7 +161,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/state/sealed.ts',
     from: '!refersTo(holds, one.tag) &&',
     to: '',
-    test: ['counter/sealed.test.ts', 'runs with and without'],
+    test: ['counter/sealed.slow.test.ts', 'runs with and without'],
   },
   {
     name: 'a period of another calendar stands in',
@@ -169,7 +169,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/state/sealed.ts',
     from: 'later.id === one.id &&',
     to: '',
-    test: ['counter/sealed.test.ts', 'runs with and without'],
+    test: ['counter/sealed.slow.test.ts', 'runs with and without'],
   },
   {
     name: 'a period is sealed before it is final',
@@ -185,7 +185,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/state/sealed.ts',
     from: 'now >= (before.sealed?.dueAt ?? Infinity)',
     to: 'false',
-    test: ['counter/sealed.test.ts', 'runs with and without'],
+    test: ['counter/sealed.slow.test.ts', 'runs with and without'],
   },
   {
     name: 'a change to a closed period leaves the sealed ones alone',
@@ -193,7 +193,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/state/sealed.ts',
     from: '!after.meters.includes(one) ||',
     to: '',
-    test: ['counter/sealed.test.ts', 'runs with and without'],
+    test: ['counter/sealed.slow.test.ts', 'runs with and without'],
   },
   {
     name: 'a clock that was set back ignores the sealed periods',
@@ -201,7 +201,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/state/sealed.ts',
     from: ' || (hasEnded(one) && now < one.ends)',
     to: '',
-    test: ['counter/sealed.test.ts', 'runs with and without'],
+    test: ['counter/sealed.slow.test.ts', 'runs with and without'],
   },
   {
     name: 'finalizing does not wait for the leader',

@@ -6,17 +6,8 @@ import type { CounterState } from '../../src/counter/state/state.ts';
 import { zero } from '../../src/counter/state/state.ts';
 import { FakeRows, runOn } from '../counter/batches.ts';
 import { DAY, withClosedDays } from '../counter/old-customer.ts';
-import { check, describe } from './check.ts';
 import { checkHistoryEntry } from './rules/history.ts';
-import { recordHistorySeed, tracesOf } from './simulated.ts';
 import { RuleViolation } from './violation.ts';
-
-test('the trace checker allows every trace in which history entries are written, replaced and purged', (t) => {
-  for (let seed = 1; seed <= 5; seed += 1) {
-    const { violation } = check(tracesOf(recordHistorySeed(seed)), { killed: true });
-    t.is(violation && describe(violation), null, `seed ${seed}`);
-  }
-});
 
 // No forged trace can break these rules. That takes a bug in the state machine, which the checker shares.
 function imported(now: number): [CounterState, Entry] {

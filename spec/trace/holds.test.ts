@@ -1,15 +1,8 @@
 import test from 'ava';
 import type { Hold, Resize } from '../../src/counter/entries/entry.ts';
 import { rejectedHold } from '../../src/counter/holds/holds.ts';
-import { check, describe } from './check.ts';
 import { checkResize } from './rules/holds.ts';
-import { recordResizesSeed, tracesOf } from './simulated.ts';
 import { RuleViolation } from './violation.ts';
-
-test('the trace checker allows a trace from simulated resizes', (t) => {
-  const { violation } = check(tracesOf(recordResizesSeed(1)), { killed: true });
-  t.is(violation && describe(violation), null);
-});
 
 function holdOf(held: bigint, revision: number, amount: bigint, result: Resize['result']): Hold {
   return {

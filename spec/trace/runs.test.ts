@@ -10,7 +10,7 @@ import { corruptions } from './corruptions-of-runs.ts';
 import { sampleOf } from './forgery.ts';
 import { testRejections } from './rejecting.ts';
 import { recordRuns } from './scripted.ts';
-import { recording, tracesOf } from './simulated.ts';
+import { recording, recordSeed, tracesOf } from './simulated.ts';
 
 const NODES = ['a', 'b', 'c'];
 const script = recordRuns();
@@ -74,15 +74,21 @@ test('a traced follower leaves its runs packed', (t) => {
   t.deepEqual(loadedCounts(cluster), [10, 0, 0]);
 });
 
+// `npm test` checks no other trace of a simulation. simulated.slow.test.ts has many.
+test('the trace checker allows a trace from simulated faults', (t) => {
+  const { violation } = check(tracesOf(recordSeed(3)), { killed: true });
+  t.is(violation && describe(violation), null);
+});
+
 test('tracing changes nothing that a simulated cluster does', (t) => {
   for (const seed of [3, 16]) {
     const plan = drawPlan(seed);
     const transcript = (tracing: Observer['tracing']) => {
       const lines: string[] = [];
       run(plan, { log: { lines, withMessages: true }, tracing });
-      return lines;
+      return lines.join('\n');
     };
-    t.deepEqual(transcript(recording(plan.nodes).tracing), transcript(undefined), `seed ${seed}`);
+    t.is(transcript(recording(plan.nodes).tracing), transcript(undefined), `seed ${seed}`);
   }
 });
 

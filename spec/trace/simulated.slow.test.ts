@@ -3,7 +3,7 @@ import { TestCluster } from '../consensus/engine/test-cluster.ts';
 import { write } from '../consensus/sync/steps.ts';
 import { check, describe } from './check.ts';
 import { change, corrupted, type Forged } from './forgery.ts';
-import { recording, recordSeed, tracesOf } from './simulated.ts';
+import { recordHistorySeed, recording, recordResizesSeed, recordSeed, tracesOf } from './simulated.ts';
 import { BATCHES } from './state.ts';
 
 /** Each seed injects a random mix of crashes, partitions, disk faults and pauses. */
@@ -17,6 +17,18 @@ test('the trace checker allows every trace from simulated faults', (t) => {
     events += summary.events;
   }
   t.true(events > 10_000);
+});
+
+test('the trace checker allows every trace in which history entries are written, replaced and purged', (t) => {
+  for (let seed = 1; seed <= 5; seed += 1) {
+    const { violation } = check(tracesOf(recordHistorySeed(seed)), { killed: true });
+    t.is(violation && describe(violation), null, `seed ${seed}`);
+  }
+});
+
+test('the trace checker allows a trace from simulated resizes', (t) => {
+  const { violation } = check(tracesOf(recordResizesSeed(1)), { killed: true });
+  t.is(violation && describe(violation), null);
 });
 
 test('the same seed produces the same trace', (t) => {

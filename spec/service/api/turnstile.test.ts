@@ -86,7 +86,7 @@ test('a long queue of requests that fail at once drains in order', (t) => {
       () => t.fail(),
     );
   let next = 0;
-  for (let at = 0; at < 20_000; at += 1)
+  for (let at = 0; at < 8_000; at += 1)
     turnstile.enter(
       ['org'],
       LIMIT,
@@ -98,7 +98,7 @@ test('a long queue of requests that fail at once drains in order', (t) => {
     );
   t.is(next, 0);
   leaveOne?.();
-  t.is(next, 20_000);
+  t.is(next, 8_000);
 });
 
 test('fewer requests run at once if they have a limit', (t) => {

@@ -10,29 +10,12 @@ import { DirectoryArchive } from '../../../src/service/backup/archive/directory.
 import { prune } from '../../../src/service/backup/archive/prune.ts';
 import { InvalidBackup } from '../../../src/service/backup/file.ts';
 import { bucketIn } from '../../../src/service/settings.ts';
-import { idOf } from '../../consensus/store/samples.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { exported } from '../../protocols/http/harness.ts';
 import { ChainWriter, latestRecords, MemoryArchive, storeId } from './archives.ts';
 import { parsed } from './parsed.ts';
-
-const [A, B, C, D] = [...'abcd'].map(storeId) as [string, string, string, string];
-
-/** Writes a chain with a file at each of `times`, in which the counter `n` has that time as its value. Returns their paths. */
-async function write(
-  archive: MemoryArchive,
-  store: string,
-  times: readonly number[],
-  { cluster = [A, B], slotOf = (time: number) => time } = {},
-): Promise<string[]> {
-  const [writer, paths] = [new ChainWriter(archive, store), [] as string[]];
-  for (const time of times) {
-    const position = idOf(slotOf(time));
-    paths.push(await writer.add(time, exported([{ name: 'n', value: `${time}` }], { cluster, position })));
-  }
-  return paths;
-}
+import { A, B, C, D, write } from './written-chain.ts';
 
 async function onlyCluster(archive: MemoryArchive): Promise<ClusterBackups> {
   const [cluster, ...others] = await clustersIn(archive);
@@ -64,17 +47,6 @@ for (const [what, damage] of Object.entries(DAMAGE)) {
     }
   });
 }
-
-test('no flipped bit changes what a chain restores', async (t) => {
-  const archive = new MemoryArchive();
-  const path = (await write(archive, A, [10, 20]))[1] as string;
-  const intact = archive.files.get(path) as Buffer;
-  for (const [at, byte] of intact.entries()) {
-    archive.files.set(path, Buffer.from(intact).fill(byte ^ (1 << (at % 8)), at, at + 1));
-    const result = await latestRecords(archive, A).catch((error: unknown) => error);
-    if (!(result instanceof InvalidBackup)) t.deepEqual(result, [{ name: 'n', value: '20' }], `byte ${at}`);
-  }
-});
 
 test('an archive that cannot be read is not reported as damaged', async (t) => {
   const archive = new MemoryArchive();

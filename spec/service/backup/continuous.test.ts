@@ -11,7 +11,6 @@ import { until } from '../../until.ts';
 import { MemoryArchive, storeId } from './archives.ts';
 import { BackedUpCluster, restoredFrom } from './backed-up.ts';
 
-const HOUR = 3_600_000;
 const A = storeId('a');
 
 /** Each put first awaits `gate`. */
@@ -27,7 +26,6 @@ class GatedArchive extends MemoryArchive {
 const isFullFile = (path: string) => /\/(\S+)\/\1\./.test(path);
 const lengthsIn = async (archive: MemoryArchive) =>
   (await chainsOf(archive, A)).map(({ files }) => files.length);
-
 for (const [what, change, reason] of [
   [
     'cut to 0 bytes',
@@ -177,20 +175,6 @@ test('the current chain gets its files while the full file of the next one is be
   });
   for (const path of archive.files.keys()) if (path.includes('T000000.001Z/')) archive.files.delete(path);
   t.deepEqual([...((await restoredFrom(archive))?.keys() ?? [])], ['first', 'x', 'y']);
-});
-
-test('a chain ends by its age, and not after a fixed number of files', async (t) => {
-  const archive = new MemoryArchive();
-  const nodes = await BackedUpCluster.start(t, { archive });
-  for (let file = 0; file < 400; file += 1) {
-    await nodes.node('a').storeFile();
-    nodes.clock.advance(10_000);
-  }
-  t.deepEqual(await lengthsIn(archive), [400]);
-  nodes.clock.advance(6 * HOUR - 400 * 10_000);
-  await nodes.node('a').storeFile();
-  await until(async () => (await chainsOf(archive, A))[1]);
-  t.is(nodes.node('a').backup.health.error, null);
 });
 
 test('a node without a majority reports the files that it skips', async (t) => {

@@ -3,67 +3,26 @@
 import { cp, readdir, readFile, readlink, rm, stat, symlink, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { Manifest } from '../../../../src/consensus/store/directory/manifest.ts';
-import { StoreError } from '../../../../src/consensus/store/errors.ts';
 import { GROWTH, Journal } from '../../../../src/consensus/store/journal/journal.ts';
 import { checkStore } from '../../../../src/consensus/store/repair/offline.ts';
 import { COUNTER_MACHINE } from '../../../../src/counter/machine.ts';
-import { sized } from '../../../extent.ts';
 import { chosen, counterWrite, persist, writeOf } from '../samples.ts';
-import { createDirectory, temporaryDirectory } from '../temporary.ts';
+import { temporaryDirectory } from '../temporary.ts';
 import { openTestStore } from '../test-store.ts';
-
-const WRITES = 5;
-/** The size of a new store's files. */
-const JOURNAL = 8_192;
-/** The file of generation 1. */
-const FILE = 'journal-0';
-
-const template = await createDirectory();
-/** The end offset of each journal entry, starting with the preamble and the new incarnation. */
-const ends: number[] = [];
-
-test.before('create a store whose latest writes are only in the journal', async () => {
-  const store = await reopen(template);
-  for (let slot = 1; slot <= WRITES; slot += 1) await persist(store, write(slot));
-  // A copy made before close looks like the store of a killed process.
-  await cp(template, `${template}-killed`, { recursive: true });
-  await store.close();
-  const content = await readFile(join(`${template}-killed`, FILE));
-  for (let at = 0; content.readUInt32BE(at) > 0; ends.push(at)) at += 16 + content.readUInt32BE(at);
-});
-
-test.after.always('remove the store', async () => {
-  for (const directory of [template, `${template}-killed`])
-    await rm(directory, { recursive: true, force: true });
-});
-
-const reopen = (directory: string) =>
-  openTestStore({ directory, durability: 'disk', journalBytes: JOURNAL * GROWTH });
-
-const write = (slot: number) => writeOf(counterWrite('a', chosen(slot)));
-
-async function copy(t: ExecutionContext): Promise<{ directory: string; file: string; content: Buffer }> {
-  const directory = join(await temporaryDirectory(t), 'data');
-  await cp(`${template}-killed`, directory, { recursive: true });
-  const file = join(directory, FILE);
-  return { directory, file, content: await readFile(file) };
-}
-
-async function slotIn(directory: string): Promise<number> {
-  const store = await reopen(directory);
-  const slot = store.load('a')?.register.vote?.slot ?? 0;
-  await store.close();
-  return slot;
-}
-
-async function openError(t: ExecutionContext, directory: string): Promise<string> {
-  const { damages } = await checkStore(COUNTER_MACHINE, directory);
-  const error = await t.throwsAsync(reopen(directory), { instanceOf: StoreError });
-  t.is(damages[0]?.message, error.message, 'checkStore reports the same error');
-  return error.message;
-}
+import {
+  copy,
+  ends,
+  FILE,
+  JOURNAL,
+  openError,
+  reopen,
+  slotIn,
+  template,
+  WRITES,
+  write,
+} from './killed-store.ts';
 
 test('an entry that has a valid checksum but cannot be decoded is rejected', async (t) => {
   const { directory, file, content } = await copy(t);
@@ -90,36 +49,6 @@ test('writes that are only in the journal survive repeated restarts', async (t) 
   await persist(store, write(WRITES + 1));
   await store.close();
   t.is(await slotIn(directory), WRITES + 1);
-});
-
-/** The distance in bytes between the offsets that are tested. */
-const STRIDE = sized(3, 1);
-
-test('a torn last entry is ignored, wherever it was cut off', async (t) => {
-  const { directory, file, content } = await copy(t);
-  const [start = 0, end = 0] = ends.slice(-2);
-  // Losing only bytes that are zero anyway leaves the entry intact.
-  const last = content.subarray(0, end).findLastIndex((byte) => byte !== 0);
-  t.true(last >= end - 3);
-  for (let cut = start; cut <= last; cut += STRIDE) {
-    await rm(directory, { recursive: true });
-    await cp(`${template}-killed`, directory, { recursive: true });
-    await writeFile(file, Buffer.from(content).fill(0, cut));
-    t.is(await slotIn(directory), WRITES - 1, `cut after ${cut - start} bytes`);
-  }
-});
-
-test('a flipped bit anywhere before the last entry is detected', async (t) => {
-  const { directory, file, content } = await copy(t);
-  const last = ends.at(-2) ?? 0;
-  for (let at = 0; at < last; at += STRIDE) {
-    const damaged = Buffer.from(content);
-    damaged[at] = (content[at] ?? 0) ^ (1 << (at % 8));
-    await writeFile(file, damaged);
-    const message = await openError(t, directory);
-    t.true(message.startsWith(`${file}: the journal is damaged: `), message);
-    t.regex(message, /entry \d is damaged, entry \d is not/);
-  }
 });
 
 const damages: Record<string, { damage: (file: string) => Promise<void>; message: RegExp }> = {

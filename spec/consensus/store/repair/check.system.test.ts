@@ -1,5 +1,5 @@
 /**
- * Tests of `quorate check`. damage.system.test.ts and journal.solo.test.ts verify that it finds the same damage as a start does.
+ * Tests of `quorate check`. damage.system.test.ts and the journal's tests verify that it finds the same damage as a start does.
  */
 
 import { execFileSync, spawnSync } from 'node:child_process';
