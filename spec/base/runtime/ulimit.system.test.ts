@@ -9,6 +9,7 @@ import { isAddressSpaceLimited } from '../../../src/base/runtime/ulimit.ts';
 import { eventually, freePorts } from '../../../testbed/cluster/processes.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { LINUX, needing } from '../../needs.ts';
+import { STOPPED_THREAD_CLOCKS } from '../../protocols/resp/scripts/stopped-clocks.ts';
 
 /** As in bin/quorate. */
 const WASM_LIMIT = '--wasm-max-mem-pages=2048';
@@ -31,7 +32,8 @@ needing(LINUX, test)(
 needing(LINUX, test)('a node runs scripts under ulimit -v of 16 GiB, and names the limit', async (t) => {
   const [http, resp] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const script = `ulimit -v 16777216 && exec "$0" start 1 --data "$1" --listen ${http} --redis ${resp}`;
-  const node = spawn('sh', ['-c', script, LAUNCHER, await temporaryDirectory(t)]);
+  const env = { ...process.env, NODE_OPTIONS: STOPPED_THREAD_CLOCKS };
+  const node = spawn('sh', ['-c', script, LAUNCHER, await temporaryDirectory(t)], { env });
   t.teardown(() => node.kill('SIGKILL'));
   const [line] = await once(node.stderr, 'data');
   await eventually('the node is ready', async () => {

@@ -14,6 +14,9 @@ import type {
 import { createInterpreter } from '../../../../src/protocols/resp/scripts/threads.ts';
 import { FakeClock } from '../../../fake-clock.ts';
 import { jobOf, roundOf } from './rounds.ts';
+import { STOPPED_THREAD_CLOCKS } from './stopped-clocks.ts';
+
+process.env.NODE_OPTIONS = STOPPED_THREAD_CLOCKS;
 
 function run(
   interpreter: Interpreter,

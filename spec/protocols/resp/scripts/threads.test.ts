@@ -16,7 +16,15 @@ import {
   type ThreadRequest,
 } from '../../../../src/protocols/resp/scripts/messages.ts';
 import { SCRIPT_SLICE_MS, ScriptScheduler } from '../../../../src/protocols/resp/scripts/scheduler.ts';
+import { STOPPED } from '../../../../src/protocols/resp/scripts/thread-failures.ts';
+import {
+  createInterpreter,
+  SCRIPT_THREAD_BYTES,
+  SCRIPT_THREAD_TIMEOUT_MS,
+} from '../../../../src/protocols/resp/scripts/threads.ts';
+import { FakeClock } from '../../../fake-clock.ts';
 import { ENGINE } from '../../lua/engine.ts';
+import { FakeWorker } from './fake-worker.ts';
 import { callOf, jobOf, roundOf } from './rounds.ts';
 
 function channel() {
@@ -109,4 +117,42 @@ test("a thread's failure means that the script didn't run, which fails its trans
     return outcome;
   });
   t.deepEqual(outcomes, ['not-counted', 'answered']);
+});
+
+function interpreterWith(start: (worker: FakeWorker) => void) {
+  const [clock, errors] = [new FakeClock(), [] as string[]];
+  const interpreter = createInterpreter(
+    clock,
+    (error) => errors.push(`${error}`),
+    (thread) => {
+      const worker = new FakeWorker(thread, clock);
+      start(worker);
+      return worker;
+    },
+  );
+  return { clock, errors, interpreter };
+}
+
+test('a thread that stops responding is replaced, and its scripts fail', async (t) => {
+  let started = 0;
+  const { clock, errors, interpreter } = interpreterWith((worker) => {
+    if (started++ === 0) worker.postMessage = () => {};
+  });
+  const compiled = interpreter.compile(scriptOf('return 1'));
+  await clock.elapse(SCRIPT_THREAD_TIMEOUT_MS - 1);
+  t.deepEqual(errors, []);
+  clock.advance(1);
+  t.is(await compiled, STOPPED);
+  t.deepEqual(errors, ['Error: the fast script thread is not responding']);
+  t.is(await interpreter.compile(scriptOf('return 1')), null);
+});
+
+test('an idle slow thread exits, and the fast one stays', async (t) => {
+  const { clock, errors, interpreter } = interpreterWith(() => {});
+  for (const thread of ['fast', 'slow'] as const)
+    await new Promise((done) => interpreter.run(roundOf([jobOf(1, 'return 1')]), thread, done));
+  t.is(interpreter.bytes, 2 * SCRIPT_THREAD_BYTES);
+  clock.advance(SCRIPT_THREAD_TIMEOUT_MS);
+  t.is(interpreter.bytes, SCRIPT_THREAD_BYTES);
+  t.deepEqual(errors, []);
 });
