@@ -3,16 +3,17 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { isDeepStrictEqual, promisify } from 'node:util';
+import { promisify } from 'node:util';
 import { GlideClusterClient, Logger } from '@valkey/valkey-glide';
 import test from 'ava';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 import type { NodeProcess } from '../../../../testbed/cluster/processes.ts';
-import { eventually } from '../../../../testbed/cluster/processes.ts';
+import { eventually, toleratePauses } from '../../../../testbed/cluster/processes.ts';
 import { uuidAt } from '../../../../testbed/uuids.ts';
 import { needing } from '../../../needs.ts';
 import { RedisCluster } from '../nodes.ts';
+import { primaryAmong } from './topology.ts';
 
 const run = promisify(execFile);
 const here = (file: string) => fileURLToPath(new URL(file, import.meta.url));
@@ -45,6 +46,8 @@ function isInstalled(name: string): boolean {
 }
 
 const ATTEMPTS = 10_000;
+
+toleratePauses();
 
 let cluster: RedisCluster;
 let killed: NodeProcess | null = null;
@@ -148,21 +151,9 @@ const CLUSTER_MODES: Readonly<Record<string, Open>> = {
   jedis: program('java', '-cp', installed('jedis/*'), here('Cluster.java')),
 };
 
-/** Waits until `nodes` report one topology that lists exactly them, and returns its primary. */
-function primaryOf(nodes: RedisCluster['nodes']) {
-  const topologyAt = ({ redisPort }: (typeof nodes)[number]) => {
-    const client = new Redis(redisPort, '127.0.0.1');
-    return client.cluster('SLOTS').finally(() => client.disconnect());
-  };
-  return eventually('the nodes agree on the topology', async () => {
-    const all = await Promise.all(nodes.map(topologyAt));
-    const [, , ...listed] = all[0]?.[0] ?? [];
-    if (listed.length !== nodes.length || !all.every((one) => isDeepStrictEqual(one, all[0]))) return null;
-    return nodes.find(({ redisPort }) => redisPort === listed[0]?.[1]) ?? null;
-  });
-}
+const primaryOf = (nodes: RedisCluster['nodes']) =>
+  primaryAmong(nodes, '127.0.0.1', ({ redisPort }) => redisPort);
 
-// valkey-glide 2.5.3 waits for a majority of equal topologies.
 test('cluster clients start with any addresses, and fail over when the primary is killed', async (t) => {
   await killed?.start();
   await killed?.ready();

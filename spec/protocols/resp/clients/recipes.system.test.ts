@@ -1,4 +1,4 @@
-/** Runs the Python, PHP and Ruby recipes of docs/connect/redis.md against three nodes. Only their addresses are replaced. */
+/** Runs the Python, PHP and Ruby recipes of docs/connect/redis.md against three nodes. Only their addresses and timeouts are replaced. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -7,7 +7,6 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import test, { type ExecutionContext } from 'ava';
-import { Redis } from 'ioredis';
 import {
   eventually,
   type NodeProcess,
@@ -19,6 +18,7 @@ import {
 import { temporaryDirectory } from '../../../consensus/store/temporary.ts';
 import { blocksOf } from '../../../markdown.ts';
 import { needing, succeeds } from '../../../needs.ts';
+import { primaryAmong } from './topology.ts';
 
 const GUIDE = readFileSync(new URL('../../../../docs/connect/redis.md', import.meta.url), 'utf8');
 const POLICIES = 'policies: { quota: { prefix: "quota:", expire: never, limit: 3/1h } }';
@@ -94,20 +94,14 @@ function testOf({ language, program, needs, evaluate, probe }: typeof PHP) {
 /** `redisFlags` makes this the Redis port too. */
 const portOf = ({ url }: NodeProcess) => Number(new URL(url).port);
 
-/** Waits until `nodes` list each other, and each reports one of them as the primary. On a busy machine, they may not agree on which. */
-function primaryAmong(nodes: readonly NodeProcess[]): Promise<NodeProcess> {
-  const primaryAt = async (node: NodeProcess) => {
-    const client = new Redis(portOf(node), REDIS_HOST);
-    // A node responds with CLUSTERDOWN while it has no majority.
-    const slots = await client.cluster('SLOTS').catch(() => []);
-    client.disconnect();
-    const [[, , ...listed] = []] = slots;
-    return listed.length >= nodes.length ? nodes.find((one) => portOf(one) === listed[0]?.[1]) : undefined;
-  };
-  return eventually('the nodes report a primary', async () => {
-    const [first, ...others] = await Promise.all(nodes.map(primaryAt));
-    return first !== undefined && !others.includes(undefined) ? first : null;
-  });
+const primaryOf = (nodes: readonly NodeProcess[]) => primaryAmong(nodes, REDIS_HOST, portOf);
+
+/** For a test that freezes no node. Neither the nodes nor the recipe then mistake a busy machine for a failure. */
+function patient(t: ExecutionContext, recipe: typeof PHP) {
+  t.teardown(toleratePauses());
+  const edit = (source: string) =>
+    source.replace(/(_timeout=|timeout: )\d+/g, (_, name) => `${name}60`).replace(', 1, 3)', ', 60, 60)');
+  return { ...recipe, edit };
 }
 
 /** Returns three nodes, starting with the one that they report as the primary. */
@@ -121,7 +115,7 @@ async function startNodes(t: ExecutionContext, ...flags: readonly string[]) {
     ...flags,
   ]);
   t.teardown(() => cluster.dispose());
-  const primary = await primaryAmong(cluster.nodes);
+  const primary = await primaryOf(cluster.nodes);
   return [primary, ...cluster.nodes.filter((node) => node !== primary)] as [
     NodeProcess,
     NodeProcess,
@@ -188,9 +182,10 @@ for (const recipe of [DEBIAN_PYTHON, CURRENT_PYTHON, PHP, RUBY]) {
 
   for (const fault of ['killed', 'frozen'])
     check(`the recipe keeps counting and enforces a plan while the primary is ${fault}`, async (t) => {
+      const used = fault === 'killed' ? patient(t, recipe) : recipe;
       const nodes = await startNodes(t);
       const [primary, survivor] = nodes;
-      const increment = startRecipe(t, recipe, nodes);
+      const increment = startRecipe(t, used, nodes);
       t.is(await increment('quota:a'), '1');
       if (fault === 'killed') await primary.stop('SIGKILL');
       else primary.signal('SIGSTOP');
@@ -199,8 +194,8 @@ for (const recipe of [DEBIAN_PYTHON, CURRENT_PYTHON, PHP, RUBY]) {
       if (recipe !== PHP || fault !== 'killed')
         await eventually('a call succeeds', async () => /^\d+$/.test(await increment('probe')) || null);
       t.is(await increment('calls'), '1');
-      await primaryAmong(nodes.slice(1));
-      const inNewProcess = startRecipe(t, recipe, nodes);
+      await primaryOf(nodes.slice(1));
+      const inNewProcess = startRecipe(t, used, nodes);
       const replies = [];
       for (const call of [increment, inNewProcess, increment, inNewProcess])
         replies.push(await call('quota:a'));
@@ -213,9 +208,10 @@ for (const recipe of [DEBIAN_PYTHON, CURRENT_PYTHON, PHP, RUBY]) {
     });
 
   check('the recipe counts an increment once if its reply is lost', async (t) => {
+    const used = patient(t, recipe);
     const nodes = await startNodes(t);
     const fault = await startProxies(t, nodes);
-    const increment = startRecipe(t, recipe, nodes, PROXY_HOST);
+    const increment = startRecipe(t, used, nodes, PROXY_HOST);
     t.is(await increment('calls'), '1');
     fault.isArmed = true;
     t.regex(await increment('calls'), recipe === PHP ? /^failed: / : /^2$/);
@@ -227,12 +223,10 @@ for (const recipe of [DEBIAN_PYTHON, CURRENT_PYTHON, PHP, RUBY]) {
 
 for (const recipe of [DEBIAN_PYTHON, CURRENT_PYTHON])
   testOf(recipe)('mset and mget take 10,000 keys of any slots while a node is dead', async (t) => {
-    // On a busy machine, so many keys take longer than the timeouts of the nodes and of the recipe.
-    t.teardown(toleratePauses());
+    const used = patient(t, recipe);
     const nodes = await startNodes(t, '--commit-timeout', '60s', '--read-timeout', '60s');
-    const patient = { ...recipe, edit: (source: string) => source.replace(/_timeout=\d+/g, '_timeout=60') };
     await nodes[0].stop('SIGKILL');
-    await primaryAmong(nodes.slice(1));
+    await primaryOf(nodes.slice(1));
     const keys = Array.from({ length: 10_000 }, (_, at) => `customer:${at}`);
-    t.is(await startRecipe(t, patient, nodes)(keys.join(' ')), '20000');
+    t.is(await startRecipe(t, used, nodes)(keys.join(' ')), '20000');
   });

@@ -1,3 +1,4 @@
+/** The messages between threads, the order in which a thread serves them, and their timeouts. */
 import test from 'ava';
 import { SCRIPT_QUEUE_TIMEOUT_MS } from '../../../../src/base/limits.ts';
 import { MAX_THREAD_SCRIPT_BYTES } from '../../../../src/base/runtime/memory.ts';
