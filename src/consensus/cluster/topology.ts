@@ -76,9 +76,7 @@ export class Topology {
     this.threshold = this.#thresholdOver(Math.min(...delays.values()));
     for (const [node, delay] of delays) {
       if (!this.#isReachable(node)) continue;
-      const suspicion = this.#degraded.get(node) ?? new Suspicion();
-      this.#degraded.set(node, suspicion);
-      suspicion.review(delay, this, elapsed);
+      this.#degraded.getOrInsertComputed(node, () => new Suspicion()).review(delay, this, elapsed);
     }
   }
 

@@ -85,12 +85,7 @@ export class Advances {
   }
 
   #progressOf(node: NodeId): Announced {
-    let announced = this.#announced.get(node);
-    if (announced === undefined) {
-      announced = { slot: 0, dueAt: 0, isAwaited: false };
-      this.#announced.set(node, announced);
-    }
-    return announced;
+    return this.#announced.getOrInsertComputed(node, () => ({ slot: 0, dueAt: 0, isAwaited: false }));
   }
 
   #indexAbove(slot: number): number {
