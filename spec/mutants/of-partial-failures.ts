@@ -174,7 +174,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/batching/shedding.ts',
     from: 'write.sent === null && ',
     to: '',
-    test: ['consensus/batching/shedding.test.ts', 'an operation that was sent is never shed'],
+    test: ['consensus/batching/shedding.slow.test.ts', 'an operation that was sent is never shed'],
   },
   {
     name: 'a probe hides the inbox',

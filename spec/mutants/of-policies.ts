@@ -210,7 +210,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     from: ' || node === highest?.ballot.node',
     to: '',
     test: [
-      'consensus/sync/finalize.test.ts',
+      'consensus/sync/finalize.slow.test.ts',
       "a finalized period doesn't change if the leader's flush hangs",
     ],
   },
@@ -245,7 +245,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     from: 'if (compareBallots(commitPoint?.ballot ?? null, shared.highest) < 0) return;',
     to: '',
     test: [
-      'consensus/sync/finalize.test.ts',
+      'consensus/sync/finalize.slow.test.ts',
       "a finalized period doesn't change if the vote is in a higher ballot",
     ],
   },
@@ -287,6 +287,9 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/core/snapshots.ts',
     from: 'if (all) this.finalize(',
     to: 'if (false) this.finalize(',
-    test: ['consensus/sync/finalize.test.ts', "a finalized period doesn't change if an unreachable node"],
+    test: [
+      'consensus/sync/finalize.slow.test.ts',
+      "a finalized period doesn't change if an unreachable node",
+    ],
   },
 ];

@@ -354,7 +354,7 @@ export const SCRIPTED_TERMS_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/election.ts',
     from: 'isPassed || term.isStuck',
     to: 'isPassed',
-    test: ['consensus/sync/election.test.ts', 'a leader whose commit point is stuck'],
+    test: ['consensus/sync/election.slow.test.ts', 'a leader whose commit point is stuck'],
   },
   {
     name: 'a vote below the commit point is accepted',

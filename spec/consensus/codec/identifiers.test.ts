@@ -39,9 +39,11 @@ test('UUIDs that collide in the cache, or that overflow it, are decoded correctl
     (_, at) => `00000000-0000-4000-8000-${String(at).padStart(12, '0')}`,
   );
   const nodes = [...colliding, ...colliding, ...many, ...colliding];
+  const decoded = (node: string) =>
+    BY_NAME.decode(new ByteReader(written((to) => BY_NAME.encode(to, node))), 'node');
   t.deepEqual(
-    nodes.map((node) => BY_NAME.decode(new ByteReader(written((to) => BY_NAME.encode(to, node))), 'node')),
-    nodes,
+    nodes.filter((node) => decoded(node) !== node),
+    [],
   );
 });
 

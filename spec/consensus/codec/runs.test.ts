@@ -1,4 +1,5 @@
 /** A voter stores a run's bytes as they are, so decoding its frame must find whatever is wrong with them. */
+import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import test from 'ava';
 import * as fc from 'fast-check';
@@ -43,7 +44,7 @@ test('decoding gives every name, slot and state, and encoding those gives the sa
       const opened = (run: Run['votes']) =>
         run.map(({ counter, vote }) => [counter, vote.ballot, vote.slot, entriesOf(vote), vote.state]);
       t.deepEqual(opened(decoded.votes), opened(votes));
-      t.deepEqual(runOf(COUNTER_MACHINE, ballot, from, decoded.votes).bytes, bytes);
+      assert.deepEqual(runOf(COUNTER_MACHINE, ballot, from, decoded.votes).bytes, bytes);
     }),
     100,
   );
@@ -140,10 +141,10 @@ test('a damaged run is either rejected with its frame, or all of it can be read 
         return;
       }
       outcomes.accepted += 1;
-      t.deepEqual(runOf(COUNTER_MACHINE, run.ballot, run.from, run.votes).bytes, bytes);
+      assert.deepEqual(runOf(COUNTER_MACHINE, run.ballot, run.from, run.votes).bytes, bytes);
       for (const { vote } of run.votes) {
         const built = COUNTER_MACHINE.buildState(ByteReader.ofLatin1(encodedState(COUNTER_MACHINE, vote)));
-        t.deepEqual([entriesOf(vote), vote.state], [built.entries, built]);
+        assert.deepEqual([entriesOf(vote), vote.state], [built.entries, built]);
       }
     }),
   );

@@ -2,7 +2,6 @@
 import test from 'ava';
 import { MAX_DIGITS, MIN_ADAPTIVE_TIMEOUT_TICKS } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/consensus/cluster/messages.ts';
-import { MAX_UNFLUSHED } from '../../../src/consensus/engine/overload.ts';
 import { ADVANCE_INTERVAL_TICKS } from '../../../src/consensus/sync/advances.ts';
 import { MIN_TERM_TICKS } from '../../../src/consensus/sync/election.ts';
 import { OpenRun } from '../../../src/consensus/sync/open-run.ts';
@@ -16,18 +15,17 @@ import { idWords } from '../paxos/words.ts';
 import {
   advancesTo,
   commitPoints,
+  contended,
   holders,
   loadedCounts,
   names,
   purge,
   remove,
+  runsIn,
   runsTo,
   statesIn,
   write,
 } from './steps.ts';
-
-const runsIn = (cluster: TestCluster) =>
-  cluster.sent.flatMap(({ message }) => (message.type === 'run' ? message : []));
 
 const typesIn = (cluster: TestCluster) => new Set(cluster.sent.map(({ message }) => typeOf(message)));
 
@@ -255,16 +253,6 @@ test('a late run does not replace a later vote', (t) => {
 
 // Contention
 
-/** `b` has promised `c` a higher ballot for `busy`. Nothing else about that counter, and no heartbeat, gets through. */
-function contended(): TestCluster {
-  const cluster = TestCluster.led();
-  cluster.isLost = (_from, _to, message) =>
-    message.type === 'heartbeat' || (message.type === 'counter' && message.counter === 'busy');
-  for (const node of ['b', 'c']) cluster.testNode(node).core.receive('a', [prepare('busy', 't1r1.c')]);
-  cluster.quiet();
-  return cluster;
-}
-
 test('a contended counter delays no reply for the others of its run, or of later runs', (t) => {
   const cluster = contended();
   const nodes = [...cluster.nodes.values()];
@@ -304,36 +292,6 @@ test("a peer's write gets its result although a contended counter shares its run
   );
   release();
   t.deepEqual(runsIn(cluster).length, 1, 'duplicates take no vote');
-});
-
-test('an acknowledgment does not visit all the runs that wait behind an open slot', (t) => {
-  const cluster = contended();
-  write(cluster, 'a', 'busy');
-  const waiting = 1_000;
-  for (let left = waiting; left > 0; left -= 1) write(cluster, 'a', 'x');
-  cluster.hungDisks.add('b');
-  write(cluster, 'a', 'x');
-  const { ballot, from, to } = runsIn(cluster).at(-1) ?? t.fail();
-  let comparisons = 0;
-  const counted = (slot: number) => {
-    comparisons += 1;
-    return slot;
-  };
-  cluster.testNode('a').core.receive('b', [
-    {
-      type: 'acceptedSlots',
-      ballot,
-      get from() {
-        return counted(from);
-      },
-      get to() {
-        return counted(to);
-      },
-    },
-  ]);
-  cluster.quiet();
-  t.is(cluster.testNode('a').answers.length, waiting + 1);
-  t.true(comparisons < 50, `${comparisons} comparisons`);
 });
 
 test('a run that is acknowledged in many parts costs no more than its votes', (t) => {
@@ -427,18 +385,6 @@ test("a run goes to the other voters as soon as its voter's link is down", (t) =
   write(cluster, 'a', 'x');
   cluster.disconnect('a', 'b');
   t.deepEqual(cluster.testNode('a').answers, ['1: counted 1 in t1.a/2']);
-});
-
-test('a voter whose flush hangs keeps a bounded number of votes, even if they are for few counters', (t) => {
-  const node = TestCluster.led().testNode('b');
-  const totals = Object.fromEntries(names(RUN_SIZE.votes).map((counter) => [counter, 1]));
-  node.writes.length = 0;
-  for (let slot = 2; slot < 2 * MAX_UNFLUSHED; slot += RUN_SIZE.votes) {
-    node.core.receive('a', [run(`t1.a/${slot}`, totals)]);
-    node.turn();
-  }
-  node.finish();
-  t.is(node.writes[1]?.runs?.flatMap(({ votes }) => votes).length, MAX_UNFLUSHED);
 });
 
 // Results and advances

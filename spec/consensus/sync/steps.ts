@@ -4,7 +4,8 @@ import type { Advance } from '../../../src/consensus/cluster/messages.ts';
 import type { NodeId } from '../../../src/consensus/paxos/ballot.ts';
 import { PURGE_PAUSE_TICKS } from '../../../src/consensus/sync/purge.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
-import type { TestCluster } from '../engine/test-cluster.ts';
+import { prepare } from '../engine/messages.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
 import { idWords } from '../paxos/words.ts';
 
 export const names = (count: number, prefix = 'k') =>
@@ -65,4 +66,17 @@ export function loadedCounts(cluster: TestCluster): number[] {
 /** The nodes that have a record of `counter` on disk, as one string. */
 export function holders(cluster: TestCluster, counter: string): string {
   return [...cluster.nodes].flatMap(([node, { disk }]) => (disk.counters.has(counter) ? node : [])).join('');
+}
+
+export const runsIn = (cluster: TestCluster) =>
+  cluster.sent.flatMap(({ message }) => (message.type === 'run' ? message : []));
+
+/** `b` has promised `c` a higher ballot for `busy`. Nothing else about that counter, and no heartbeat, gets through. */
+export function contended(): TestCluster {
+  const cluster = TestCluster.led();
+  cluster.isLost = (_from, _to, message) =>
+    message.type === 'heartbeat' || (message.type === 'counter' && message.counter === 'busy');
+  for (const node of ['b', 'c']) cluster.testNode(node).core.receive('a', [prepare('busy', 't1r1.c')]);
+  cluster.quiet();
+  return cluster;
 }

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { MIN_ADAPTIVE_TIMEOUT_TICKS } from '../../../src/base/limits.ts';
 import type { Advance } from '../../../src/consensus/cluster/messages.ts';
-import { ADVANCE_INTERVAL_TICKS, SLOTS_PER_ADVANCE } from '../../../src/consensus/sync/advances.ts';
+import { ADVANCE_INTERVAL_TICKS } from '../../../src/consensus/sync/advances.ts';
 import { CATCH_UP_DELAY_TICKS } from '../../../src/consensus/sync/catch-up.ts';
 import { MIN_TERM_TICKS } from '../../../src/consensus/sync/election.ts';
 import { MAX_CONCURRENT_RECOVERIES } from '../../../src/consensus/sync/term.ts';
@@ -32,16 +32,6 @@ test('the leader sends the latest states only to the nodes that did not vote on 
   t.deepEqual(advancesTo(cluster, 'c').map(statesIn), [['cold 1', 'hot 3']]);
   t.deepEqual(commitPoints(cluster), Array(3).fill(`t1.a/${from + 4}`));
   t.deepEqual(cluster.routes('catchUp'), []);
-});
-
-test('an advance is limited in size, and is sent early once it is full', (t) => {
-  const cluster = TestCluster.led();
-  write(cluster, 'a', ...names(2 * SLOTS_PER_ADVANCE + 1));
-  cluster.tick(ADVANCE_INTERVAL_TICKS);
-  t.deepEqual(
-    advancesTo(cluster, 'c').map((advance) => statesIn(advance).length),
-    [SLOTS_PER_ADVANCE, SLOTS_PER_ADVANCE, 1],
-  );
 });
 
 test('an open slot holds back the commit point, but no other write', (t) => {

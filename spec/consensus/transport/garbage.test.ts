@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test from 'ava';
@@ -109,7 +110,8 @@ test('frames that arrive in the same chunk as the link confirmation are delivere
   const messages = Array.from({ length: 5_000 }, (_, index) => numbered(index));
   called.socket.write(Buffer.concat([HEARTBEAT, encodeFrame(messages, BY_NAME).frame]));
   await until(() => isCut || b.events.length > 1);
-  t.deepEqual([received(b), downs(b)], [messages, []]);
+  assert.deepEqual(received(b), messages);
+  t.deepEqual(downs(b), []);
   called.socket.destroy();
   await b.kill();
 });

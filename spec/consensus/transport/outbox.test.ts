@@ -1,8 +1,11 @@
+import assert from 'node:assert/strict';
 import test from 'ava';
 import * as fc from 'fast-check';
 import { Outbox } from '../../../src/consensus/transport/outbox.ts';
 
 const limits = { messages: 10, bytes: 100 };
+
+const bytesOf = (messages: readonly Buffer[]) => messages.reduce((sum, { length }) => sum + length, 0);
 
 function message(text: string): Buffer {
   return Buffer.from(text);
@@ -49,14 +52,14 @@ test('the outbox behaves like a bounded queue for any sequence of puts and takes
         if (kind === 'put') {
           model.push(Buffer.alloc(size));
           outbox.put(Buffer.alloc(size));
-          while (model.length > limits.messages || Buffer.concat(model).length > limits.bytes) model.shift();
+          while (model.length > limits.messages || bytesOf(model) > limits.bytes) model.shift();
         } else {
           const taken = outbox.take(size);
-          t.deepEqual(taken, model.slice(0, taken.length));
-          t.is(taken.length === 0, model.length === 0);
+          assert.deepEqual(taken, model.slice(0, taken.length));
+          assert.equal(taken.length === 0, model.length === 0);
           model = model.slice(taken.length);
         }
-        if (outbox.length !== model.length || outbox.bytes !== Buffer.concat(model).length) t.fail('differs');
+        if (outbox.length !== model.length || outbox.bytes !== bytesOf(model)) t.fail('differs');
       }
       t.pass();
     }),
