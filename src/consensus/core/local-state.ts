@@ -12,6 +12,6 @@ export interface LocalState extends Pick<Engine, 'failure' | 'attempt' | 'schedu
   readonly shared: Readonly<Pick<Engine['shared'], 'commitPoint' | 'durable'>>;
   readonly environment: Pick<
     NodeEnvironment,
-    'now' | 'time' | 'isSynchronized' | 'readTimeout' | 'isResponsive' | 'horizon' | 'raiseHorizon'
+    'nodes' | 'now' | 'time' | 'isSynchronized' | 'readTimeout' | 'isResponsive' | 'horizon' | 'raiseHorizon'
   >;
 }
