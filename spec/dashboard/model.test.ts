@@ -10,6 +10,7 @@ import { UNRESERVED_KEYS } from '../../src/service/auth/access.ts';
 import type { FailureCause } from '../../src/service/statistics/failures.ts';
 import { Metrics } from '../../src/service/statistics/metrics.ts';
 import { TestService } from '../app/node/test-service.ts';
+import { FakeClock } from '../fake-clock.ts';
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
 type NodeNumber = 1 | 2 | 3;
@@ -19,7 +20,7 @@ const TIME = '2026-12-01T12:00:00.000Z';
 function status(
   number: NodeNumber,
   lost: readonly NodeNumber[],
-  metrics = new Metrics(),
+  metrics = new Metrics(new FakeClock()),
   uptime = 10,
 ): ClusterStatus['own'] {
   const nodes = ADDRESSES.map((address, index) => {
@@ -75,7 +76,7 @@ test('the summary reports unreachable nodes and broken links', (t) => {
 
 test("a policy's rates add up across the nodes, including one that has restarted", (t) => {
   const at = (number: NodeNumber, uptime: number, admitted: number, mode: 'shadow' | 'enforce') => ({
-    ...status(number, [], new Metrics(), uptime),
+    ...status(number, [], new Metrics(new FakeClock()), uptime),
     decisions: [
       { policy: 'api', mode, admitted, rejected: 1, 'over-limit': 2 * admitted, unjudged: 3, conflicts: 4 },
     ],
@@ -105,7 +106,7 @@ test('the summary reports an unconfigured node', (t) => {
 
 test('rates cover the last second and reset when the node restarts', (t) => {
   const model = new Model();
-  const metrics = new Metrics();
+  const metrics = new Metrics(new FakeClock());
   const sample = (seconds: number, more = {}) => {
     const own = { ...status(1, [2, 3], metrics, seconds), ...more };
     return model.update({ own, others: {} }, 1_000 * seconds);
@@ -178,7 +179,7 @@ function findingsWith(own: object, peer: object, lost: readonly NodeNumber[] = [
 }
 
 function afterFailure(cause: FailureCause) {
-  const metrics = new Metrics();
+  const metrics = new Metrics(new FakeClock());
   metrics.redis.recentFailures.add(cause, 3);
   return { recentFailures: status(1, [], metrics).recentFailures };
 }
@@ -243,7 +244,7 @@ test('a node of version 2.0, which reports no recent failures, counts as healthy
 
 test('in an outage, pending increments are not counted as throughput and have no latency', (t) => {
   const model = new Model();
-  const metrics = new Metrics();
+  const metrics = new Metrics(new FakeClock());
   const sample = (seconds: number) =>
     model.update(
       { own: { ...status(1, [2, 3], metrics, seconds), pending: 7 }, others: {} },
@@ -300,7 +301,7 @@ test("the nodes' histories are aligned by age and added up as rates", (t) => {
 test('history fills only the times that the page did not observe', (t) => {
   const model = new Model();
   const sample = (at: number) =>
-    model.update({ own: status(1, [2, 3], new Metrics(), at / 1_000), others: {} }, at);
+    model.update({ own: status(1, [2, 3], new Metrics(new FakeClock()), at / 1_000), others: {} }, at);
   for (const at of [0, 1_000, 1_200, 2_000]) sample(at);
   model.backfill([-2_000, 1_500, 6_000].map((at) => ({ ...NONE, at, latency: null, p99: null })));
   t.deepEqual(

@@ -1,6 +1,5 @@
 /** No single token or address can monopolize a node's connections or list requests. */
 import type { Socket } from 'node:net';
-import { mock } from 'node:test';
 import test from 'ava';
 import { MAX_CONCURRENT_LISTS, MIN_IDLE_MS, RANKS } from '../../../src/base/limits.ts';
 import { ConnectionLimits, SPARE_CONNECTIONS } from '../../../src/base/overload/connection-limits.ts';
@@ -12,12 +11,6 @@ import { ask, post, serve, TO_NODE_HTTP } from '../../protocols/http/harness.ts'
 import { serveResp } from '../../protocols/resp/harness.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
 import { connectRaw } from '../net/raw-client.ts';
-
-/** A fake clock that the tests advance. */
-let now = 0;
-test.before(() => {
-  mock.method(performance, 'now', () => now);
-});
 
 const limitOf = (limit: number) => ({ limit, full: () => {} });
 
@@ -31,13 +24,14 @@ function arrive(clients: ConnectionLimits, remoteAddress: string) {
 }
 
 test('an address that keeps all connections busy must give up half of them to others', (t) => {
-  const clients = new ConnectionLimits(limitOf(100), new FakeClock());
+  const clock = new FakeClock();
+  const clients = new ConnectionLimits(limitOf(100), clock);
   const greedy = Array.from({ length: 200 }, () => arrive(clients, 'greedy').socket);
   for (const socket of greedy) clients.busy(socket);
   const others = Array.from({ length: 50 }, () => arrive(clients, 'other'));
   t.true(others.every(({ isServed }) => isServed));
   t.is(greedy.filter(({ destroyed }) => !destroyed).length, 50 + SPARE_CONNECTIONS);
-  now += MIN_IDLE_MS;
+  clock.advance(MIN_IDLE_MS);
   t.false(arrive(clients, 'greedy').isServed);
   t.false(others.some(({ socket }) => socket.destroyed));
 });
@@ -51,17 +45,15 @@ test('a health check does not abort requests from a proxy that holds all connect
 });
 
 test('a connection that is closed or rejected at a limit is reported with its token', (t) => {
+  const clock = new FakeClock();
   const dropped: unknown[] = [];
-  const clients = new ConnectionLimits(
-    { ...limitOf(2), dropped: (token) => dropped.push(token) },
-    new FakeClock(),
-  );
+  const clients = new ConnectionLimits({ ...limitOf(2), dropped: (token) => dropped.push(token) }, clock);
   const leaky = { name: 'leaky', rank: RANKS.service };
   const [first, second] = [arrive(clients, 'a').socket, arrive(clients, 'a').socket];
   t.true(clients.claim(first, leaky));
   t.deepEqual(dropped, []);
   t.false(clients.claim(second, leaky));
-  now += MIN_IDLE_MS;
+  clock.advance(MIN_IDLE_MS);
   t.true(clients.claim(second, leaky));
   t.deepEqual(dropped, ['leaky', 'leaky']);
   t.true(arrive(clients, 'b').isServed);
@@ -75,13 +67,11 @@ for (const [path, field] of [
   ['Koa', TO_NODE_HTTP],
 ] as const) {
   test(`a token is limited to half of the connections: ${path}`, async (t) => {
+    const clock = new FakeClock();
     const dropped: unknown[] = [];
     const { port } = await serve(t, {
       authenticator: new Authenticator(tokensOf(ALL)),
-      clients: new ConnectionLimits(
-        { ...limitOf(4), dropped: (token) => dropped.push(token) },
-        new FakeClock(),
-      ),
+      clients: new ConnectionLimits({ ...limitOf(4), dropped: (token) => dropped.push(token) }, clock),
     });
     const add = async (token: string, expected: RegExp) => {
       const client = await connectRaw(t, port);
@@ -96,7 +86,7 @@ for (const [path, field] of [
     ).closed();
     t.deepEqual(dropped, ['adder']);
     await add('ops', /^HTTP\/1.1 200.*\n3$/s);
-    now += MIN_IDLE_MS;
+    clock.advance(MIN_IDLE_MS);
     await add('adder', /^HTTP\/1.1 200/);
     await oldest.closed();
   });

@@ -5,13 +5,13 @@ import test from 'ava';
 import { GrpcCall } from '../../../src/protocols/grpc/call.ts';
 import { SHOULD_RATE_LIMIT } from '../../../src/protocols/grpc/methods.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
 import { framed, hit } from '../../../testbed/grpc-client.ts';
 import { delayedWrites } from '../../app/node/test-service.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { serveGrpc } from '../../protocols/grpc/serve.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 import { command, replies, serveResp } from '../../protocols/resp/harness.ts';
+import { until } from '../../until.ts';
 import { TestGate } from './test-gate.ts';
 
 const shedding = () => Object.assign(new TestGate(), { isShedding: true });
@@ -36,7 +36,7 @@ const SHEDDABLE = [
 
 for (const [name, extra] of Object.entries({ 'fast path': {}, Koa: { 'Content-Encoding': 'identity' } }))
   test(`${name}: a shed request gets 503 and a true outcome, and never reaches the node`, async (t) => {
-    const [gate, metrics] = [shedding(), new Metrics()];
+    const [gate, metrics] = [shedding(), new Metrics(new FakeClock())];
     const { port, service } = await serve(t, { gate, metrics });
     for (const [method, path, body, own, outcome] of SHEDDABLE) {
       const { status, headers } = await ask(port, method, path, { body, headers: { ...own, ...extra } });
@@ -146,5 +146,5 @@ test('gRPC: a canceled call keeps its place until its write ends', async (t) => 
   await client.check();
   t.like(gate.tickets, [{ state: 'granted', caller: { isAbandoned: true } }]);
   release();
-  await eventually('the call has left', async () => gate.isEmpty || null);
+  await until(() => gate.isEmpty);
 });

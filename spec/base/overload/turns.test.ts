@@ -1,7 +1,6 @@
 import { connect, createServer } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { ConnectionLimits } from '../../../src/base/overload/connection-limits.ts';
 import { Scheduler, TimeSlice } from '../../../src/base/overload/scheduler.ts';
 import { ACCEPT_SLICES, ACCEPTS, acceptInBursts, nextTurn } from '../../../src/base/overload/turns.ts';
 import { bind } from '../../../src/base/security/listener.ts';
@@ -17,14 +16,12 @@ const BURST = 100;
 for (const [protocol, start] of Object.entries({ HTTP: serve, Redis: serveResp, gRPC: serveGrpc }))
   test(`a busy node accepts a burst of ${protocol} connections within a few turns (libuv/libuv#3696)`, async (t) => {
     const { port } = await start(t);
-    const { enter } = ConnectionLimits.prototype;
-    let [accepted, turns] = [0, 0];
-    ConnectionLimits.prototype.enter = () => ++accepted > 0;
-    t.teardown(() => void Object.assign(ConnectionLimits.prototype, { enter }));
+    const before = ACCEPTS.count();
+    let turns = 0;
     const sockets = Array.from({ length: BURST }, () => connect(port, '127.0.0.1').on('error', () => {}));
-    while (accepted < BURST) {
+    while (ACCEPTS.count() < before + BURST) {
       await new Promise<void>(nextTurn);
-      if (accepted > 0) turns += 1;
+      if (ACCEPTS.count() > before) turns += 1;
     }
     for (const socket of sockets) socket.destroy();
     t.true(turns < BURST / 10, `it took ${turns} turns`);

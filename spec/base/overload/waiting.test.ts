@@ -16,14 +16,15 @@ import { MAX_OPERATIONS_IN_FLIGHT } from '../../../src/protocols/resp/executor.t
 import { Client, Pools } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import type { Tokens } from '../../../src/service/auth/tokens.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
 import { framed, hit } from '../../../testbed/grpc-client.ts';
 import { RESPONSE } from '../../app/cli/backups.ts';
 import { delayedWrites, type Intercept } from '../../app/node/test-service.ts';
+import { START_TIME } from '../../fake-clock.ts';
 import { serveGrpc } from '../../protocols/grpc/serve.ts';
 import { ask, connectRaw, post, serve } from '../../protocols/http/harness.ts';
 import { command, replies, serveResp } from '../../protocols/resp/harness.ts';
 import { listOf, tokensOf } from '../../service/auth/access.ts';
+import { until } from '../../until.ts';
 import { TestGate } from './test-gate.ts';
 
 /** A node with room for one request of three operations. */
@@ -141,7 +142,7 @@ test('POST /counters stops waiting as soon as its connection closes', async (t) 
   client.write('POST /counters HTTP/1.1\r\nHost: quorate\r\nContent-Length: 3\r\n\r\na 1');
   await waiting();
   client.reset();
-  await eventually('it has left', async () => gate.isEmpty || null);
+  await until(() => gate.isEmpty);
   t.deepEqual(service.calls, []);
 });
 
@@ -226,7 +227,7 @@ test('a gRPC call charges nothing if it is canceled while it waits', async (t) =
   await new Promise<void>((resolve) => stream.close(constants.NGHTTP2_CANCEL, resolve));
   await client.check();
   resume();
-  await eventually('nothing is leaked', async () => gate.isEmpty || null);
+  await until(() => gate.isEmpty);
   t.deepEqual(service.calls, []);
 });
 
@@ -308,7 +309,7 @@ function importOf(prefix: string): string {
   const names = Array.from({ length: COUNTERS_PER_IMPORT }, (_, at) => `${prefix}${at}`);
   return JSON.stringify({
     counters: names.map((name) => ({ name, value: '1' })),
-    entries: names.map((name) => ({ ...RESPONSE, name, expiresAt: Date.now() + 3_600_000 })),
+    entries: names.map((name) => ({ ...RESPONSE, name, expiresAt: START_TIME + 3_600_000 })),
   });
 }
 

@@ -5,9 +5,9 @@ import { WATCH_POLL_INTERVAL_TICKS } from '../../../src/app/node/watches.ts';
 import { Client } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ALL, listOf, tokensOf } from '../../service/auth/access.ts';
-import { ask, connectRaw, get, post, serve, TO_NODE_HTTP } from './harness.ts';
+import { ask, connectRaw, get, PATIENT, post, serve, TO_NODE_HTTP } from './harness.ts';
 
 const bearer = (name: string) => `Bearer ${name}`;
 const basic = (user: string, password: string) =>
@@ -287,7 +287,7 @@ test('a watch ends when its token loses read permission', async (t) => {
 
 test("dashboard queries to peers forward the browser's token", async (t) => {
   const shown = new Set<string | undefined>();
-  const peer = createServer(({ headers }, response) => {
+  const peer = createServer(PATIENT, ({ headers }, response) => {
     shown.add(headers.authorization);
     response.end('{}');
   }).listen(0, '127.0.0.1');
@@ -299,17 +299,15 @@ test("dashboard queries to peers forward the browser's token", async (t) => {
   const { as } = await guarded(t, {
     configuration: () => ({ actors: [], epoch: 1, nodes: [reached], leavers: [] }),
   });
-  await eventually('the peer responds in time', async () => {
-    const { text } = await as(basic('reader', 'reader'), 'GET', '/dashboard/nodes');
-    return JSON.parse(text).others[reached.address];
-  });
+  const { text } = await as(basic('reader', 'reader'), 'GET', '/dashboard/nodes');
+  t.deepEqual(JSON.parse(text).others, { [reached.address]: {} });
   await as(bearer('reader'), 'GET', '/dashboard/counters');
   t.deepEqual([...shown], [basic('reader', 'reader'), bearer('reader')]);
 });
 
 test("the dashboard adds up the nodes' hottest counters, among those that the token may read", async (t) => {
   const shown = new Set<string | undefined>();
-  const peer = createServer(({ headers }, response) => {
+  const peer = createServer(PATIENT, ({ headers }, response) => {
     shown.add(headers.authorization);
     const hottest = [{ name: 'shop/b', count: 4, error: 0 }];
     response.end(JSON.stringify({ hottest, rejected: [], unlisted: { hottest: 0, rejected: 0 } }));
@@ -322,7 +320,7 @@ test("the dashboard adds up the nodes' hottest counters, among those that the to
     { id: 'a', carriedOver: 1, address: `127.0.0.1:${address.port}`, reachableSince: '' },
     { id: 'b', carriedOver: 1, address: '10.0.0.3', unreachableSince: '' },
   ];
-  const metrics = new Metrics();
+  const metrics = new Metrics(new FakeClock());
   metrics.activity.record('secret', 9, 9, null);
   metrics.activity.record('shop/a', 5, 1, null);
   metrics.activity.record('shop/b', 2, 0, null);
@@ -330,10 +328,7 @@ test("the dashboard adds up the nodes' hottest counters, among those that the to
     metrics,
     configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }),
   });
-  const top = await eventually('the peer responds in time', async () => {
-    const report = JSON.parse((await as(bearer('shop'), 'GET', '/dashboard/top')).text);
-    return report.responding === 2 ? report : null;
-  });
+  const top = JSON.parse((await as(bearer('shop'), 'GET', '/dashboard/top')).text);
   t.deepEqual(top, {
     nodes: 3,
     responding: 2,
@@ -358,10 +353,9 @@ test('holds in a body have an unknown outcome if the token is revoked while that
   const { port, service } = await serve(t, {
     authenticator: new Authenticator({ anonymous: null, authenticate, reportFailure() {} }),
   });
-  const { status, headers } = await fetch(`http://127.0.0.1:${port}/counters`, {
-    method: 'POST',
+  const { status, headers } = await ask(port, 'POST', '/counters', {
     headers: { authorization: bearer('shop') },
     body: JSON.stringify({ all: true, hold: 'cart', counters: [{ name: 'a', amount: 1 }] }),
   });
-  t.deepEqual([status, headers.get('counter-outcome'), service.calls], [403, 'unknown', []]);
+  t.deepEqual([status, headers['counter-outcome'], service.calls], [403, 'unknown', []]);
 });

@@ -4,6 +4,7 @@ import { pastPeriodRows, verdictOf } from '../../../dashboard/plan.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
 import { ask, serve } from './harness.ts';
 
@@ -16,7 +17,7 @@ async function getJson(port: number, path: string, token = '') {
 }
 
 test('/top ranks counters by writes and by rejections', async (t) => {
-  const { port } = await serve(t, { metrics: new Metrics() });
+  const { port } = await serve(t, { metrics: new Metrics(new FakeClock()) });
   for (const path of ['a', 'b', 'b', 'b', 'c?max=1', 'c?max=1'])
     await ask(port, 'POST', `/counter/${path}`, { body: '1' });
   t.deepEqual(await getJson(port, '/top?limit=2'), {
@@ -35,7 +36,7 @@ test('/top ranks counters by writes and by rejections', async (t) => {
 });
 
 test('/top and details reveal only the counters that the token may read', async (t) => {
-  const metrics = new Metrics();
+  const metrics = new Metrics(new FakeClock());
   const { port } = await serve(t, { metrics, authenticator: new Authenticator(tokensOf(ALL)) });
   metrics.activity.record('secret', 9, 9, null);
   metrics.activity.record('shop/a', 1, 1, null);
@@ -60,7 +61,11 @@ test('/top and details reveal only the counters that the token may read', async 
 test("a token's responses don't depend on the names, values or limits of other counters", async (t) => {
   const responsesAfter = async (otherWrites: readonly string[]) => {
     const authenticator = new Authenticator(tokensOf(ALL));
-    const { port } = await serve(t, { metrics: new Metrics(), authenticator, clock: { now: NOON } });
+    const { port } = await serve(t, {
+      metrics: new Metrics(new FakeClock()),
+      authenticator,
+      clock: { now: NOON },
+    });
     const headers = { Authorization: 'Bearer ops' };
     for (const path of ['shop%2Fa?max=1', 'shop%2Fa?max=1', 'shop%2Fb', ...otherWrites])
       await ask(port, 'POST', `/counter/${path}`, { body: '1', headers });
@@ -89,7 +94,7 @@ test("a token's responses don't depend on the names, values or limits of other c
 });
 
 test('/status reports the disk space, and /status/history the samples', async (t) => {
-  const metrics = new Metrics();
+  const metrics = new Metrics(new FakeClock());
   const { port } = await serve(t, { metrics });
   metrics.disk = { used: 1_000, free: 2_000 };
   await ask(port, 'GET', '/counter/a');
@@ -103,7 +108,7 @@ test('/status reports the disk space, and /status/history the samples', async (t
 
 test('details report the TTL, the holds and the usage of each limit', async (t) => {
   const clock = { now: NOON };
-  const { port } = await serve(t, { metrics: new Metrics(), clock });
+  const { port } = await serve(t, { metrics: new Metrics(new FakeClock()), clock });
   const query = 'max=500&limit=100/60s&limit=1000/day&rate=1/1h&burst=50&expire=1d';
   await ask(port, 'POST', `/counter/a?${query}`, { body: '5' });
   for (const id of ['h', 'i']) await ask(port, 'PUT', `/counter/a/holds/${id}?${query}`, { body: '20' });
@@ -160,7 +165,7 @@ test('details have no max for a limit that this node has not seen', async (t) =>
 
 test('details show a max with its window, and nothing once the counter has expired', async (t) => {
   const clock = { now: NOON };
-  const { port } = await serve(t, { metrics: new Metrics(), clock });
+  const { port } = await serve(t, { metrics: new Metrics(new FakeClock()), clock });
   await ask(port, 'POST', '/counter/a?max=9&window=10s', { body: '5' });
   t.deepEqual((await getJson(port, '/counter/a/details')).meters, [
     { type: 'max', policy: '10s', used: '5', held: '0', resetsInMs: 10_000, max: '9', remaining: '4' },
@@ -181,18 +186,18 @@ test('details show a max with its window, and nothing once the counter has expir
 
 test('details show the plan of a counter without a value, and closed periods apart from the windows', async (t) => {
   const clock = { now: NOON };
-  const { port, service } = await serve(t, { metrics: new Metrics(), clock });
+  const { port, service } = await serve(t, { metrics: new Metrics(new FakeClock()), clock });
   service.policies = parsePolicies(
     'policies: { api: { prefix: a, expire: never, history: 2, plans: { pro: { limit: [5/day, unlimited/month] } } } }',
   );
   const details = () => getJson(port, '/counter/a/details');
   const verdict = async () => {
     const { plan, meters, periods } = await details();
-    return verdictOf(plan, meters, periods).text;
+    return verdictOf(plan, meters, periods, clock.now).text;
   };
   t.regex(await verdict(), /^Calls are rejected: no plan/);
   const inShadow = { ...(await details()).plan, mode: 'shadow' };
-  t.regex(verdictOf(inShadow, [], []).text, /^Calls would be rejected \(shadow mode\): no plan/);
+  t.regex(verdictOf(inShadow, [], [], clock.now).text, /^Calls would be rejected \(shadow mode\): no plan/);
   await ask(port, 'PUT', '/counter/a/plan', { body: '{"plan": "pro", "max": 9}' });
   t.like(await details(), {
     exists: false,

@@ -7,6 +7,7 @@ import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
 import { uuidAt } from '../../../testbed/uuids.ts';
 import { responding } from '../../app/node/test-service.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
 import { ask, serve } from './harness.ts';
 
@@ -229,7 +230,7 @@ test('a write that only a request in flight keeps out is contention, not a spent
 
 test('a request in flight does not change the TTL that details report', async (t) => {
   const { post, send } = await setUp(t, {
-    metrics: new Metrics(),
+    metrics: new Metrics(new FakeClock()),
     intercept: responding(({ counter }) => (counter === 'down' ? { type: 'unknown' } : null)),
   });
   await send('POST', '/counter/org?max=9&expire=1m', '1');

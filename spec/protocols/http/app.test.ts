@@ -1,6 +1,7 @@
 import test from 'ava';
 import type { ConfigRequest } from '../../../src/consensus/membership/results.ts';
 import { uuidAt } from '../../../testbed/uuids.ts';
+import { START_TIME } from '../../fake-clock.ts';
 import { ask, serve } from './harness.ts';
 
 test('POST /config normalizes addresses and preserves their order', async (t) => {
@@ -87,23 +88,20 @@ test('/livez returns 200 even if the node is not ready', async (t) => {
 test('across regions, successful responses include the distance, and errors do not', async (t) => {
   const batch = JSON.stringify({ requests: [{ method: 'POST', path: '/counter/a', body: '1' }] });
   for (const [farthest, distance] of [
-    [0, null],
+    [0, undefined],
     [200, '200'],
   ] as const) {
     const { port } = await serve(t, { farthest });
-    const headersOf = async (path: string, body?: string) => {
-      const response = await fetch(`http://127.0.0.1:${port}${path}`, body ? { method: 'POST', body } : {});
-      await response.text();
-      return response.headers;
-    };
+    const distanceOf = async (path: string, body?: string) =>
+      (await ask(port, body ? 'POST' : 'GET', path, body ? { body } : {})).headers['quorate-distance-ms'];
     for (const [path, body] of [
       ['/counter/a', '1'],
       ['/counter/a/value'],
       ['/counters/batch', batch],
       ['/readyz'],
     ] as const)
-      t.is((await headersOf(path, body)).get('Quorate-Distance-Ms'), distance, path);
-    t.is((await headersOf('/counter/a?max=0', '1')).get('Quorate-Distance-Ms'), null);
+      t.is(await distanceOf(path, body), distance, path);
+    t.is(await distanceOf('/counter/a?max=0', '1'), undefined);
   }
 });
 
@@ -115,11 +113,11 @@ test('across regions, only the leader sends Quorate-Leader', async (t) => {
 });
 
 test('within a data center, only a write with a sequence gets Quorate-Leader', async (t) => {
-  const { port } = await serve(t, { isLeader: true, clock: { now: Date.now() } });
+  const { port } = await serve(t, { isLeader: true });
   const leaderOf = async (headers = {}) =>
     (await ask(port, 'POST', '/counter/a', { headers, body: '1' })).headers['quorate-leader'];
   t.is(await leaderOf(), undefined);
-  t.is(await leaderOf({ 'Idempotency-Sequence': `${uuidAt(Date.now(), 1)}/1` }), 'true');
+  t.is(await leaderOf({ 'Idempotency-Sequence': `${uuidAt(START_TIME, 1)}/1` }), 'true');
 });
 
 test('/readyz returns 200 or 503 with a reason', async (t) => {

@@ -2,7 +2,7 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import type { TestService } from '../../app/node/test-service.ts';
-import { ask, type Reply, serve } from './harness.ts';
+import { ask, keepingAlive, type Reply, serve } from './harness.ts';
 
 export const START = Date.parse('2026-01-15T12:00:00Z');
 
@@ -32,11 +32,12 @@ export function testBothPaths(
     test(`${title} (${name})`, async (t) => {
       const clock = { now: START };
       const { port, service, errors } = await serve(t, { ...options, clock });
+      const agent = keepingAlive(t);
       const send: Session['send'] = (request, body = '', headers = {}) => {
         const [method = '', path = ''] = request.split(' ');
         // With a Buffer as the body, node:http sends each character of a header as one byte.
         const all = { 'Content-Length': body.length, ...routing, ...headers };
-        return ask(port, method, path, { body: Buffer.from(body), headers: all });
+        return ask(port, method, path, { body: Buffer.from(body), headers: all, agent });
       };
       const json: Session['json'] = async (request, body, headers) => {
         const reply = await send(request, body, { Accept: 'application/json', ...headers });

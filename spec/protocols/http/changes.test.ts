@@ -18,6 +18,8 @@ interface Page {
   readonly detail?: string;
 }
 
+/** How often a lone request that waits looks for changes. */
+const POLL_MS = 20;
 const NOW = Date.parse('2027-03-10T12:00:00Z');
 
 async function consumer(t: ExecutionContext, options: Parameters<typeof serve>[1] = {}) {
@@ -31,14 +33,18 @@ async function consumer(t: ExecutionContext, options: Parameters<typeof serve>[1
     const { status, text } = await ask(port, method, `/counter/${path}`, { body });
     t.true(status < 300, text);
   };
-  /** Resolves once `count` more requests have opened the feed. */
-  const opened = (count = 1) =>
+  /** Resolves once requests have found nothing and begun to wait `count` more times. */
+  const paused = (count = 1) =>
     new Promise<void>((resolve) => {
-      const open = service.openFeed.bind(service);
+      const { pause } = service.clock;
       let left = count;
-      service.openFeed = () => open().finally(() => --left === 0 && resolve());
+      const counted: typeof pause = (ms) => {
+        if (--left === 0) resolve();
+        return pause(ms);
+      };
+      Object.assign(service.clock, { pause: counted });
     });
-  return { ...served, cluster: service.cluster, read, send, opened };
+  return { ...served, cluster: service.cluster, read, send, paused };
 }
 
 const shown = ({ changes }: Page) =>
@@ -164,22 +170,31 @@ test('the cursor of another cluster has expired', async (t) => {
 
 test('a node without a majority returns 503 instead of no changes, even to a request that waits', async (t) => {
   const cluster = TestCluster.led();
-  const { read, opened } = await consumer(t, { cluster, node: 'c' });
+  const { read, service, paused } = await consumer(t, { cluster, node: 'c' });
   const { cursor } = await read();
-  const [isOpen, waiting] = [opened(), read({ after: cursor, wait: '1m' })];
-  await isOpen;
+  const [isWaiting, waiting] = [paused(), read({ after: cursor, wait: '1m' })];
+  await isWaiting;
   cluster.isolate('c');
+  service.clock.advance(POLL_MS);
   t.is((await waiting).status, 503);
   t.is((await read({ after: cursor })).status, 503);
 });
 
 test('a request waits for a change that it includes, until its time is up or the node stops', async (t) => {
-  const { read, send, cluster, service, opened } = await consumer(t);
+  const { read, send, cluster, service, paused } = await consumer(t);
   await send('POST', 'stock:a', '20');
   const query = { prefix: 'stock:', atMost: '10', after: (await read()).cursor };
-  t.like(await read({ ...query, wait: '30ms' }), { status: 200, changes: [] });
-  const [isOpen, waiting] = [opened(), read({ ...query, wait: '1m' })];
-  await isOpen;
+  const [hasBegun, brief] = [paused(), read({ ...query, wait: '30ms' })];
+  await hasBegun;
+  const hasLooked = paused();
+  service.clock.advance(POLL_MS);
+  await hasLooked;
+  t.is(service.clock.pending[0], 30 - POLL_MS);
+  service.clock.advance(30 - POLL_MS);
+  t.like(await brief, { status: 200, changes: [] });
+
+  const [isWaiting, waiting] = [paused(), read({ ...query, wait: '1m' })];
+  await isWaiting;
   for (const [name, value] of [
     ['other', '1'],
     ['stock:a', '11'],
@@ -187,23 +202,29 @@ test('a request waits for a change that it includes, until its time is up or the
   ] as const) {
     await send('PUT', name, value);
     cluster.settle();
+    const keepsWaiting = paused();
+    service.clock.advance(POLL_MS);
+    if (value !== '10') await keepsWaiting;
   }
   const page = await waiting;
   t.deepEqual(shown(page), ['stock:a 10']);
-  const [isOpenAgain, last] = [opened(), read({ ...query, after: page.cursor, wait: '1m' })];
-  await isOpenAgain;
+  const [isWaitingAgain, last] = [paused(), read({ ...query, after: page.cursor, wait: '1m' })];
+  await isWaitingAgain;
   await service.announceStop();
+  service.clock.advance(POLL_MS);
   t.like(await last, { status: 200, changes: [] });
 });
 
 test('the number of waiting requests is limited, and they keep no list out', async (t) => {
-  const { read, port, service, opened } = await consumer(t);
-  const areOpen = opened(MAX_CONCURRENT_LISTS);
+  const { read, port, service, paused } = await consumer(t);
+  const areWaiting = paused(MAX_CONCURRENT_LISTS);
   const waiting = Array.from({ length: MAX_CONCURRENT_LISTS }, () => read({ wait: '1m' }));
-  await areOpen;
+  await areWaiting;
   t.regex((await read()).detail ?? '', /limit of 128 concurrent requests for changes/);
   t.is((await ask(port, 'GET', '/counters')).status, 200);
   await service.announceStop();
+  // So many requests look for changes less often.
+  service.clock.advance(1_000);
   await Promise.all(waiting);
   t.is((await read()).status, 200);
 });
@@ -292,15 +313,16 @@ test('a bad request gets an error that names the cause', async (t) => {
 
 test('a token needs the whole prefix for as long as its request waits, and its cursor has no other name', async (t) => {
   const tokens = tokensOf(ALL);
-  const { read, cluster, opened } = await consumer(t, { authenticator: new Authenticator(tokens) });
+  const { read, cluster, service, paused } = await consumer(t, { authenticator: new Authenticator(tokens) });
   write(cluster, '10.0.0.1', 'shop/a', ...names(300, 'tenant/'));
   const headers = { Authorization: 'Bearer shop' };
   for (const prefix of ['', 'shop', 'tenant/']) t.is((await read({ prefix }, headers)).status, 403);
   const page = await read({ prefix: 'shop/' }, headers);
   t.deepEqual([shown(page), page.more], [['shop/a 1'], false]);
   t.false(Buffer.from(page.cursor, 'base64url').includes('tenant'));
-  const [isOpen, waiting] = [opened(), read({ prefix: 'shop/', after: page.cursor, wait: '1m' }, headers)];
-  await isOpen;
+  const [isWaiting, waiting] = [paused(), read({ prefix: 'shop/', after: page.cursor, wait: '1m' }, headers)];
+  await isWaiting;
   tokens.replace(listOf({ ...ALL, shop: {} }));
+  service.clock.advance(POLL_MS);
   t.is((await waiting).status, 403);
 });

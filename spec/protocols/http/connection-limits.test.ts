@@ -1,4 +1,3 @@
-import { mock } from 'node:test';
 import test from 'ava';
 import { MIN_IDLE_MS } from '../../../src/base/limits.ts';
 import {
@@ -10,18 +9,13 @@ import { delayedWrites } from '../../app/node/test-service.ts';
 import { FakeClock } from '../../fake-clock.ts';
 import { ask, connectRaw, echo, post, serve } from './harness.ts';
 
-/** A fake clock that the tests advance manually. */
-let now = 0;
-test.before(() => {
-  mock.method(performance, 'now', () => now);
-});
-
 const UPGRADE = 'GET /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n';
 
 test('at the connection limit, the longest-idle connection is closed for a new one', async (t) => {
+  const clock = new FakeClock();
   let warnings = 0;
   const { port } = await serve(t, {
-    clients: new ConnectionLimits({ limit: 2, full: () => (warnings += 1) }, new FakeClock()),
+    clients: new ConnectionLimits({ limit: 2, full: () => (warnings += 1) }, clock),
   });
   const [leaked, used] = [await connectRaw(t, port), await connectRaw(t, port)];
   for (const [client, amount] of [
@@ -29,11 +23,11 @@ test('at the connection limit, the longest-idle connection is closed for a new o
     [leaked, '3'],
     [used, '4'],
   ] as const) {
-    now += MIN_IDLE_MS;
+    clock.advance(MIN_IDLE_MS);
     client.write(post(`c${amount}`, amount));
     await client.received((text) => text.endsWith(`\r\n\r\n${amount}`));
   }
-  now += MIN_IDLE_MS;
+  clock.advance(MIN_IDLE_MS);
   t.is((await ask(port, 'POST', '/counter/new', { body: '1' })).status, 200);
   await leaked.closed();
   used.write(post('c5', '5'));
@@ -42,14 +36,15 @@ test('at the connection limit, the longest-idle connection is closed for a new o
 });
 
 test('if no connection is idle, new clients are rejected, but peers and health checks get through', async (t) => {
+  const clock = new FakeClock();
   const { intercept, arrived, release } = delayedWrites();
   let warnings = 0;
-  const clients = new ConnectionLimits({ limit: 1, full: () => (warnings += 1) }, new FakeClock());
+  const clients = new ConnectionLimits({ limit: 1, full: () => (warnings += 1) }, clock);
   const { port } = await serve(t, { intercept, upgrades: echo, clients });
   const busy = await connectRaw(t, port);
   busy.write(post('a', '1'));
   await arrived(1);
-  now += MIN_IDLE_MS;
+  clock.advance(MIN_IDLE_MS);
 
   const rejected = await ask(port, 'POST', '/counter/b', { body: '1' });
   t.is(rejected.status, 503);
@@ -62,7 +57,7 @@ test('if no connection is idle, new clients are rejected, but peers and health c
 
   release();
   await busy.received(/1$/);
-  now += MIN_IDLE_MS;
+  clock.advance(MIN_IDLE_MS);
   t.is((await ask(port, 'GET', '/counter/a/value')).status, 200);
   peer.write('still there');
   await peer.received('still there');

@@ -1,6 +1,6 @@
 /** Credits, activity, blocks and erases through HTTP, Redis and the client. spec/counter/accounts.test.ts has the rules themselves. */
 import test, { type ExecutionContext } from 'ava';
-import { Blocked, Mismatch, NotCounted, Quorate, Unknown } from '../../../clients/js/src/quorate.ts';
+import { Blocked, Mismatch, NotCounted, Unknown } from '../../../clients/js/src/quorate.ts';
 import { verdictOf } from '../../../dashboard/plan.ts';
 import { MAX_GRANTS } from '../../../src/base/limits.ts';
 import type { Log } from '../../../src/base/observe/log.ts';
@@ -10,7 +10,9 @@ import { isEntry } from '../../../src/service/backup/records.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
 import { recordsIn } from '../../app/cli/backups.ts';
 import { responding } from '../../app/node/test-service.ts';
+import { clientOf } from '../../client/idle-clock.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { tokensOf } from '../../service/auth/access.ts';
 import { command, replies, serveResp } from '../resp/harness.ts';
 import { START, testBothPaths } from './both-paths.ts';
@@ -60,7 +62,7 @@ async function start(t: ExecutionContext, options: Parameters<typeof serve>[1] =
     /** The status, the error code and the outcome. */
     summary: async (...args: Parameters<typeof send>) => (await send(...args)).summary,
     left: async (name = 'api:a') => (await send(`GET /counter/${name}/credits`)).json.left,
-    quorate: new Quorate({ nodes: [`http://127.0.0.1:${port}`], timeout: 60_000, attemptTimeout: 60_000 }),
+    quorate: clientOf(t, [`http://127.0.0.1:${port}`]),
   };
 }
 
@@ -157,7 +159,10 @@ test('each rejection of a grant has its own code, and changes nothing', async (t
   const grant = (path: string, expires?: Date | string, amount = 1) =>
     summary(`PUT /counter/${path}`, { amount, expires });
   const inDays = (days: number) => new Date(START + days * DAY);
-  for (let day = 1; day <= MAX_GRANTS; day += 1) await grant(`api:a/credits/${day}`, inDays(day));
+  // Together they take a few commits, instead of one each.
+  await Promise.all(
+    Array.from({ length: MAX_GRANTS }, (_, at) => grant(`api:a/credits/${at + 1}`, inDays(at + 1))),
+  );
   t.is(await grant('api:a/credits/1', inDays(1), 2), '422 grant-mismatch unknown');
   for (const past of [inDays(0), '1969-01-01'])
     t.is(await grant('api:a/credits/new', past), '409 grant-expired refused');
@@ -228,7 +233,7 @@ test('a grant that an unlimited allowance keeps from being spent is logged as a 
 });
 
 test('a grant that times out is audited and counted as unknown', async (t) => {
-  const [events, metrics] = [[] as unknown[], new Metrics()];
+  const [events, metrics] = [[] as unknown[], new Metrics(new FakeClock())];
   const { summary } = await start(t, {
     metrics,
     log: (_, event, fields) => void events.push([event, fields?.outcome]),
@@ -267,7 +272,7 @@ test('grants are stored for a tenth beyond --max-keys', async (t) => {
 });
 
 test('every HTTP write of a blocked customer says so, and counts as rejected', async (t) => {
-  const metrics = new Metrics();
+  const metrics = new Metrics(new FakeClock());
   const { send, summary } = await start(t, { metrics });
   for (const id of ['grows', 'exceeds', 'fits']) await send(`PUT /counter/api:a/holds/${id}`, '2');
   await send('PUT /counter/api:a/plan', { plan: 'suspended' });
@@ -355,7 +360,7 @@ test("the dashboard's verdict takes credits, overage and blocks into account", a
   const verdict = async (plan: string) => {
     await send('PUT /counter/api:a/plan', { plan });
     const { json } = await send('GET /counter/api:a/details');
-    return `${json.credits} ${json.meters[0].remaining} ${verdictOf(json.plan, json.meters, json.periods).text}`;
+    return `${json.credits} ${json.meters[0].remaining} ${verdictOf(json.plan, json.meters, json.periods, START).text}`;
   };
   await send('PUT /counter/api:a/credits/g', '5');
   await send('POST /counter/api:a', '11');

@@ -13,6 +13,7 @@ import { DASHBOARD_PAGE } from '../../../src/protocols/http/routes/customers.ts'
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
 import { REMEMBERED_REJECTIONS } from '../../../src/service/statistics/rejections.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { tokensOf } from '../../service/auth/access.ts';
 import { ask, serve } from './harness.ts';
 
@@ -30,7 +31,7 @@ const TOKENS = {
 const DASHBOARD = { 'Quorate-Dashboard': '1', 'Sec-Fetch-Site': 'same-origin' };
 
 async function start(t: ExecutionContext) {
-  const [clock, metrics] = [{ now: Date.UTC(2030, 0, 15) }, new Metrics()];
+  const [clock, metrics] = [{ now: Date.UTC(2030, 0, 15) }, new Metrics(new FakeClock())];
   const { port, service } = await serve(t, {
     clock,
     metrics,
@@ -110,7 +111,8 @@ test('an exact match comes first, however many names sort before it', async (t) 
 test('a page skips expired counters, but reads a bounded number of records', async (t) => {
   const { send, get, clock } = await start(t);
   const expire = async (prefix: string, length: number) => {
-    for (let at = 0; at < length; at += 1) await send(`PUT /counter/${prefix}${at}?ttl=1s`, 1);
+    const lines = Array.from({ length }, (_, at) => `${prefix}${at} 1`);
+    t.like(await send('POST /counters?expire=1s', lines.join('\n')), { status: 200 });
     clock.now += 2_000;
   };
   await send('POST /counter/z', 1);

@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { mock } from 'node:test';
 import test from 'ava';
+import { QUERY_ROUND_TRIPS } from '../../../src/base/limits.ts';
+import { peerTimeouts } from '../../../src/consensus/index.ts';
 import { MAX_CONCURRENT_DASHBOARD_QUERIES } from '../../../src/protocols/http/routes/dashboard.ts';
-import { eventually } from '../../../testbed/cluster/processes.ts';
-import { ask, serve } from './harness.ts';
+import { ask, PATIENT, serve } from './harness.ts';
 
 const HTML = { Accept: 'text/html,application/xhtml+xml,*/*;q=0.8' };
 
@@ -46,7 +46,7 @@ test('the node serves all dashboard assets itself, under a strict Content-Securi
 
 test('dashboard queries go only to peers whose link is up', async (t) => {
   const asked = new Set<string>();
-  const peer = createServer(({ url = '' }, response) => {
+  const peer = createServer(PATIENT, ({ url = '' }, response) => {
     asked.add(url);
     response.end(url === '/status' ? '{"node": "a"}' : '{');
   }).listen(0, '127.0.0.1');
@@ -68,11 +68,7 @@ test('dashboard queries go only to peers whose link is up', async (t) => {
       leavers: [],
     }),
   });
-  // Retry, because the peer query can time out on a busy machine.
-  const nodes = await eventually('the peer responds in time', async () => {
-    const report = JSON.parse((await ask(port, 'GET', '/dashboard/nodes')).text);
-    return report.others[reached] === null ? null : report;
-  });
+  const nodes = JSON.parse((await ask(port, 'GET', '/dashboard/nodes')).text);
   t.is(nodes.own.node, '10.0.0.1');
   t.deepEqual(nodes.others, { [reached]: { node: 'a' }, '10.0.0.3': null });
   const counters = JSON.parse((await ask(port, 'GET', '/dashboard/counters?prefix=a&limit=2')).text);
@@ -82,7 +78,7 @@ test('dashboard queries go only to peers whose link is up', async (t) => {
 });
 
 test("the dashboard asks the peers for a counter's details with the browser's token", async (t) => {
-  const peer = createServer(({ url, headers }, response) => {
+  const peer = createServer(PATIENT, ({ url, headers }, response) => {
     response.end(JSON.stringify([url, headers.authorization]));
   }).listen(0, '127.0.0.1');
   t.teardown(() => peer.close());
@@ -91,16 +87,13 @@ test("the dashboard asks the peers for a counter's details with the browser's to
   const nodes = [{ id: 'a', carriedOver: 1, address, reachableSince: '' }];
   const { port } = await serve(t, { configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
   const headers = { Authorization: 'Bearer shop' };
-  const received = await eventually('the peer responds in time', async () => {
-    const { text } = await ask(port, 'GET', '/dashboard/details/a%2F..%2Fb%3F', { headers });
-    return JSON.parse(text)[address];
-  });
-  t.deepEqual(received, ['/counter/a%2F..%2Fb%3F/details', 'Bearer shop']);
+  const { text } = await ask(port, 'GET', '/dashboard/details/a%2F..%2Fb%3F', { headers });
+  t.deepEqual(JSON.parse(text)[address], ['/counter/a%2F..%2Fb%3F/details', 'Bearer shop']);
 });
 
 test('the dashboard reports a link that drops while the node waits for its peers', async (t) => {
   let link: object = { reachableSince: '' };
-  const peer = createServer(({ socket }) => {
+  const peer = createServer(PATIENT, ({ socket }) => {
     link = { unreachableSince: '' };
     socket.destroy();
   }).listen(0, '127.0.0.1');
@@ -114,11 +107,32 @@ test('the dashboard reports a link that drops while the node waits for its peers
   t.like(own.nodes[0], { unreachableSince: '' });
 });
 
+for (const [options, limitMs] of [
+  [{}, peerTimeouts().status],
+  [{ peerTimeoutMs: 900 }, 900],
+  [{ farthest: 40 }, peerTimeouts().status + QUERY_ROUND_TRIPS * 40],
+] as const)
+  test(`a dashboard query waits ${limitMs} ms for a peer, given ${JSON.stringify(options)}`, async (t) => {
+    const peer = createServer(PATIENT).listen(0, '127.0.0.1');
+    t.teardown(() => peer.close());
+    await once(peer, 'listening');
+    const address = `127.0.0.1:${(peer.address() as AddressInfo).port}`;
+    const nodes = [{ id: 'a', carriedOver: 1, address, reachableSince: '' }];
+    const configuration = () => ({ actors: [], epoch: 1, nodes, leavers: [] });
+    const { port, service } = await serve(t, { ...options, configuration });
+    const responseAfter = async (ms: number) => {
+      const reply = ask(port, 'GET', '/dashboard/nodes');
+      const [, response] = await once(peer, 'request');
+      service.clock.advance(ms);
+      response.end('{}');
+      return JSON.parse((await reply).text).others[address];
+    };
+    t.deepEqual(await responseAfter(limitMs - 1), {});
+    t.is(await responseAfter(limitMs), null);
+  });
+
 test('a node forwards a limited number of dashboard queries to its peers at once', async (t) => {
-  // Without its timeout, a query lasts until the peer responds.
-  const timeout = mock.method(AbortSignal, 'timeout', () => new AbortController().signal);
-  t.teardown(() => timeout.mock.restore());
-  const peer = createServer().listen(0, '127.0.0.1');
+  const peer = createServer(PATIENT).listen(0, '127.0.0.1');
   t.teardown(() => peer.close());
   await once(peer, 'listening');
   const address = `127.0.0.1:${(peer.address() as AddressInfo).port}`;
@@ -136,7 +150,7 @@ test('a node forwards a limited number of dashboard queries to its peers at once
 });
 
 test('a relayed peer is queried through its relay, which forwards nothing but dashboard queries to members', async (t) => {
-  const peer = createServer(({ url, headers: { authorization } }, response) => {
+  const peer = createServer(PATIENT, ({ url, headers: { authorization } }, response) => {
     response.end(JSON.stringify({ url, authorization }));
   }).listen(0, '127.0.0.1');
   t.teardown(() => peer.close());
@@ -144,26 +158,19 @@ test('a relayed peer is queried through its relay, which forwards nothing but da
   const address = `127.0.0.1:${(peer.address() as AddressInfo).port}`;
   const node = { id: 'a', carriedOver: 1, address, reachableSince: '' };
   const report = { actors: [], epoch: 1, nodes: [node], leavers: [] };
-  const configuration = mock.fn(() => report);
-  const relay = await serve(t, { configuration });
+  const relay = await serve(t, { configuration: () => report });
   const nodes = [{ ...node, via: `127.0.0.1:${relay.port}` }];
   const { port } = await serve(t, { configuration: () => ({ ...report, nodes }) });
-  configuration.mock.resetCalls();
   for (const [name, url] of [
     ['nodes', '/status'],
     ['counters?prefix=a%26', '/counters?prefix=a%26&stale'],
     ['details/a%2Fb', '/counter/a%2Fb/details'],
   ]) {
-    const received = await eventually('the peer responds in time', async () => {
-      const { text } = await ask(port, 'GET', `/dashboard/${name}`, {
-        headers: { Authorization: 'Bearer shop' },
-      });
-      const json = JSON.parse(text);
-      return (json.others ?? json)[address];
-    });
-    t.deepEqual(received, { url, authorization: 'Bearer shop' });
+    const headers = { Authorization: 'Bearer shop' };
+    const json = JSON.parse((await ask(port, 'GET', `/dashboard/${name}`, { headers })).text);
+    t.deepEqual((json.others ?? json)[address], { url, authorization: 'Bearer shop' });
   }
-  t.true(configuration.mock.callCount() > 0, 'the relay was asked');
+  t.true(relay.sockets.length > 0, 'the relay was asked');
   for (const query of [
     { to: `127.0.0.1:${port}`, path: '/status' },
     { to: address, path: '/peer/id' },

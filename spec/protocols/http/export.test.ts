@@ -61,7 +61,7 @@ test('an export stops when its token is revoked', async (t) => {
     authenticator,
     intercept: ({ respond }) => respond(exported(records())),
   });
-  await t.throwsAsync(fetch(`http://127.0.0.1:${port}/export`).then((response) => response.text()));
+  await t.throwsAsync(ask(port, 'GET', '/export'));
 });
 
 test('an export with an invalid parameter returns 400 and says what is expected', async (t) => {

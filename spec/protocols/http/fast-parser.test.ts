@@ -5,7 +5,7 @@ import test from 'ava';
 import * as fc from 'fast-check';
 import { FastParser } from '../../../src/protocols/http/wire/fast-parser.ts';
 import { runs } from '../../extent.ts';
-import { get, post } from './harness.ts';
+import { get, PATIENT, post } from './harness.ts';
 
 const parse = (text: string, parser = new FastParser()) => parser.parse(text, 0);
 const understood = (text: string) => {
@@ -245,7 +245,7 @@ for (const [what, text] of [
 /** How node:http parses these bytes: method, path, body and keep-alive. */
 async function byNodeHttp(text: string): Promise<string[]> {
   const requests: string[] = [];
-  const server = createServer((request, response) => {
+  const server = createServer(PATIENT, (request, response) => {
     let body = '';
     request.on('data', (bytes: Buffer) => (body += bytes.toString('latin1')));
     request.on('end', () => {

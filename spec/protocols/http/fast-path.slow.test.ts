@@ -11,6 +11,7 @@ import { HttpConnections, type HttpConnectionsOptions } from '../../../src/proto
 import { delayedWrites, TestService } from '../../app/node/test-service.ts';
 import { runs } from '../../extent.ts';
 import { FakeClock } from '../../fake-clock.ts';
+import { until } from '../../until.ts';
 import { ask, connectRaw, get, post, type RawClient, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
 
 const OPTIONS: HttpConnectionsOptions = {
@@ -64,6 +65,7 @@ async function answersTo(pieces: readonly string[]): Promise<string> {
   // A connection may pause for a turn between two requests.
   for (let idle = 0; idle < 3; idle = connections.inFlight === 0 ? idle + 1 : 0) await setImmediate();
   client.destroy();
+  connections.close();
   return withoutSlots(text).replaceAll(/\r\nDate: [^\r]*/g, '') + left;
 }
 
@@ -152,19 +154,20 @@ test('the fast path sends the same bytes as node:http', async (t) => {
 
 test('a request of any kind that follows one in flight is answered after it', async (t) => {
   const { intercept, arrived, release } = delayedWrites();
-  const { port, service } = await serve(t, { intercept });
-  const client = await connectRaw(t, port);
-  client.write(post('c', '1'));
+  const { service, send } = await serve(t, { intercept });
+  const { client, socket } = await send(post('c', '1'));
+  const pipeline = (request: string) => {
+    const total = socket.bytesRead + request.length;
+    client.write(request);
+    return until(() => socket.bytesRead === total);
+  };
   await arrived(1);
-  client.write(get('/counter/c/value'));
-  // Once this round trip completes, the server has read the pipelined request.
-  await ask(port, 'GET', '/livez');
+  await pipeline(get('/counter/c/value'));
   release();
   await client.received(/\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n1$/s);
   client.write(post('c', '2'));
   await arrived(2);
-  client.write(get('/livez', 'X: y'));
-  await ask(port, 'GET', '/livez');
+  await pipeline(get('/livez', 'X: y'));
   release();
   await client.received(/\r\n\r\n3HTTP\/1\.1 200 .*\r\n\r\nok$/s);
   client.write(post('c', '3', 'Connection: close'));
@@ -204,14 +207,14 @@ test('half-closing in the middle of a request returns 400', async (t) => {
 });
 
 test('half-closing after the last response closes the connection cleanly', async (t) => {
-  const { port, stop } = await serve(t);
+  const { port, drain } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   await client.received(/\r\n\r\n1$/);
   client.endWriting();
   t.regex(await client.closed(), /\r\n\r\n1$/);
   t.false(client.wasReset());
-  t.deepEqual(await stop(60_000), { cut: 0 });
+  t.deepEqual(await drain(), { cut: 0 });
 });
 
 test('a response that exceeds the socket buffers is delivered in full', async (t) => {
@@ -284,20 +287,21 @@ test('shutdown waits for a response that the client has not read yet', async (t)
 
 test('shutdown does not wait for a client that has disconnected', async (t) => {
   const { intercept, arrived } = delayedWrites();
-  const { port, stop, errors } = await serve(t, { intercept });
+  const { port, sockets, drain, errors } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   await arrived(1);
   client.reset();
-  t.deepEqual(await stop(60_000), { cut: 0 });
+  await until(() => sockets[0]?.destroyed);
+  t.deepEqual(await drain(), { cut: 0 });
   t.deepEqual(errors, []);
 });
 
 test('shutdown closes idle keep-alive connections immediately', async (t) => {
-  const { port, stop } = await serve(t);
+  const { port, drain } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   await client.received(/\r\n\r\n1$/);
-  t.deepEqual(await stop(60_000), { cut: 0 });
+  t.deepEqual(await drain(), { cut: 0 });
   await client.closed();
 });

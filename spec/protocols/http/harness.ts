@@ -1,6 +1,6 @@
 /** Test helpers: a server on a free loopback port, a `TestService` behind it, and raw clients. */
 import { once } from 'node:events';
-import { request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
+import { Agent, request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ExecutionContext } from 'ava';
 import { MIN_IDLE_MS, TICK_MS } from '../../../src/base/limits.ts';
@@ -54,7 +54,7 @@ export interface Served {
   readonly service: TestService;
   /** The errors passed to `onError`. */
   readonly errors: unknown[];
-  /** The server's side of each connection so far. */
+  /** The server's side of each connection so far. With TLS or a secret, the handshake has a socket of its own. */
   readonly sockets: readonly Socket[];
   /** Opens a connection, and resolves once the server has read `bytes` from it. Timeouts only start then. */
   send(bytes: string): Promise<{ readonly client: RawClient; readonly socket: Socket }>;
@@ -157,6 +157,9 @@ async function drain(server: HttpServer, clock: FakeClock): Promise<{ readonly c
   return stopped;
 }
 
+/** Options for a node:http server that stands in for a peer. They turn off its timeouts, which run on real time. */
+export const PATIENT = { keepAliveTimeout: 0, headersTimeout: 0, requestTimeout: 0 };
+
 /** The protocol that `/echo` is upgraded to. */
 export const echo: Upgrades = {
   wants: ({ url }) => url === '/echo',
@@ -177,21 +180,29 @@ export interface Reply {
 export interface Ask {
   readonly headers?: OutgoingHttpHeaders | undefined;
   readonly body?: string | Buffer;
+  readonly agent?: Agent;
 }
 
-/** Sends one request on a new connection. */
+/** Reuses connections, which halves the cost of a test that sends hundreds of requests. */
+export function keepingAlive(t: ExecutionContext): Agent {
+  const agent = new Agent({ keepAlive: true });
+  t.teardown(() => agent.destroy());
+  return agent;
+}
+
+/** Sends one request, by default on a new connection. */
 export async function ask(
   port: number,
   method: string,
   path: string,
-  { headers, body }: Ask = {},
+  { headers, body, agent }: Ask = {},
 ): Promise<Reply> {
   const request = httpRequest({
     host: '127.0.0.1',
     port,
     method,
     path,
-    agent: false,
+    agent: agent ?? false,
     headers: headers ?? {},
   });
   request.end(body);

@@ -2,6 +2,7 @@ import test from 'ava';
 import * as fc from 'fast-check';
 import { HttpProblem } from '../../../src/protocols/http/errors.ts';
 import { parseObject } from '../../../src/protocols/http/json.ts';
+import { runs } from '../../extent.ts';
 
 const parse = (text: string) => parseObject('the body', text, { example: '{}', isExact: () => true });
 
@@ -10,6 +11,8 @@ function reference(text: string): unknown {
     return typeof value === 'number' && !Array.isArray(this) ? context?.source : value;
   });
 }
+
+const fieldsIn = (json: string) => json.replaceAll(/"(?:[^"\\]|\\.)*"/g, '').split(':').length - 1;
 
 test('the parser agrees with JSON.parse on damaged input, except that it keeps the digits of numeric fields', async (t) => {
   const value = fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.constantFrom('":1', '\\', '{"a":1,"a":2}'));
@@ -26,10 +29,12 @@ test('the parser agrees with JSON.parse on damaged input, except that it keeps t
         t.throws(() => parse(text), { instanceOf: HttpProblem }, text);
         return;
       }
-      t.deepEqual(parse(text), expected, text);
+      // The damage may have made two fields the same, of which JSON.parse keeps one.
+      if (fieldsIn(text) > fieldsIn(JSON.stringify(expected)))
+        t.throws(() => parse(text), { message: /only once/ }, text);
+      else t.deepEqual(parse(text), expected, text);
     }),
-    // The seed is fixed, because damage could also make two fields the same.
-    { numRuns: 2_000 },
+    { numRuns: runs(2_000) },
   );
 });
 

@@ -4,10 +4,11 @@ import test from 'ava';
 import { uuidAt } from '../../../testbed/uuids.ts';
 import { responding } from '../../app/node/test-service.ts';
 import { FakeCluster } from '../../client/fake-cluster.ts';
+import { START_TIME } from '../../fake-clock.ts';
 import { START, testBothPaths } from './both-paths.ts';
 import { ask, keyError, serve } from './harness.ts';
 
-const now = () => `${uuidAt(Date.now(), 7)}/1`;
+const now = () => `${uuidAt(START_TIME, 7)}/1`;
 const keyed = (key: string | string[]) => ({ 'Idempotency-Key': key });
 /** The bytes of `text` in UTF-8, one per character, as they appear in a header. */
 const utf8 = (text: string) => Buffer.from(text).toString('latin1');
@@ -234,25 +235,25 @@ for (const [verdict, status, outcome, type] of [
     t.is(answer.headers['counter-outcome'], outcome);
     const problem = JSON.parse(answer.text);
     t.is(problem.type, type);
-    t.true(Math.abs(Date.parse(problem.time) - Date.now()) < 60_000);
+    t.is(Date.parse(problem.time), START_TIME);
   });
 }
 
 test('a sequence from the future returns 400 and the cluster time', async (t) => {
   const { port, service } = await serve(t);
-  const headers = { 'Idempotency-Sequence': `${uuidAt(Date.now() + 60_000, 7)}/1` };
+  const headers = { 'Idempotency-Sequence': `${uuidAt(START_TIME + 60_000, 7)}/1` };
   const answer = await ask(port, 'POST', '/counter/c', { body: '5', headers });
   t.is(answer.status, 400);
   t.regex(answer.text, /^the sequence's timestamp is ahead of this node's clock \(20\d\d-/);
   const json = { ...headers, Accept: 'application/json' };
   const problem = JSON.parse((await ask(port, 'POST', '/counter/c', { body: '5', headers: json })).text);
   t.is(problem.type, '/problems/key-ahead');
-  t.true(Math.abs(Date.parse(problem.time) - Date.now()) < 60_000);
+  t.is(Date.parse(problem.time), START_TIME);
   t.deepEqual(service.calls, []);
 });
 
 test('if the horizon is ahead of the clock, keys are checked against it, and key errors report it', async (t) => {
-  const keyTime = Date.now() + 48 * 3_600_000;
+  const keyTime = START_TIME + 48 * 3_600_000;
   const { port, service } = await serve(t);
   service.run({ type: 'horizon', horizon: keyTime - 1 });
   const send = async (time: number) => {
@@ -283,7 +284,7 @@ test('a keyed request that was not attempted has outcome unknown, since an earli
     (await ask(port, 'POST', '/counter/c?max=9', { body: '5' })).headers['counter-outcome'],
     'not-counted',
   );
-  const ahead = { 'Idempotency-Sequence': `${uuidAt(Date.now() + 60_000, 7)}/1` };
+  const ahead = { 'Idempotency-Sequence': `${uuidAt(START_TIME + 60_000, 7)}/1` };
   const rejected = await ask(port, 'POST', '/counter/c', { body: '5', headers: ahead });
   t.is(rejected.headers['counter-outcome'], 'unknown');
 });

@@ -7,6 +7,7 @@ import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { type Call, delayedWrites, TestService } from '../../app/node/test-service.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
 import { runs } from '../../extent.ts';
+import { START_TIME } from '../../fake-clock.ts';
 import { tokensOf } from '../../service/auth/access.ts';
 import { ask, serve } from './harness.ts';
 
@@ -188,7 +189,7 @@ test('an invalid or forbidden row is named, and its request changes nothing', as
 });
 
 test('a load leaves the last keys to live traffic, but still recognizes its rows', async (t) => {
-  const cluster = new TestCluster(['10.0.0.1'], { clock: { now: Date.now() } });
+  const cluster = new TestCluster(['10.0.0.1'], { clock: { now: START_TIME } });
   await load((await serve(t, { cluster })).port, rowsOf(1));
   const { port } = await serve(t, { cluster, keyUsage: 0.9 });
   t.like(await load(port, rowsOf(1)), { skipped: 1 });

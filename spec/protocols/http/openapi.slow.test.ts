@@ -22,6 +22,7 @@ import { NO_TOKENS } from '../../../src/service/auth/access.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { RESPONSE } from '../../app/cli/backups.ts';
 import { plain, responding, type TestServiceOptions } from '../../app/node/test-service.ts';
+import { START_TIME } from '../../fake-clock.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
 import { type Ask, ask, exported, keyError, type Reply, serve } from './harness.ts';
 
@@ -430,7 +431,12 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
           actors: ['10.0.0.1'],
           epoch: 2,
           nodes: [
-            { address: '10.0.0.1', id: 'a', carriedOver: 0.5, unreachableSince: new Date().toISOString() },
+            {
+              address: '10.0.0.1',
+              id: 'a',
+              carriedOver: 0.5,
+              unreachableSince: new Date(START_TIME).toISOString(),
+            },
           ],
           leavers: [{ address: '10.0.0.2', id: 'b', drained: false }],
         }),

@@ -5,14 +5,15 @@ import { setImmediate } from 'node:timers/promises';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
 import * as fc from 'fast-check';
-import { MAX_HTTP_BUFFERED_BYTES, MAX_PIPELINED } from '../../../src/base/limits.ts';
+import { MAX_HTTP_BUFFERED_BYTES, MAX_PIPELINED, MIN_IDLE_MS, TICK_MS } from '../../../src/base/limits.ts';
 import { Exchange } from '../../../src/protocols/http/wire/exchange.ts';
 import { ALL_HTTP_BYTES_PER_TURN, HTTP_BYTES_PER_TURN } from '../../../src/protocols/http/wire/fast-path.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { type Call, delayedWrites, type TestServiceOptions } from '../../app/node/test-service.ts';
 import { runs } from '../../extent.ts';
 import { tokensOf } from '../../service/auth/access.ts';
-import { ask, connectRaw, get, post, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
+import { until } from '../../until.ts';
+import { connectRaw, get, post, serve, TO_NODE_HTTP, withoutSlots } from './harness.ts';
 
 const KEY = 'Idempotency-Key: order-';
 const CLOSE = get('/livez', 'Connection: close');
@@ -74,8 +75,7 @@ test('pipelined requests of any kind get the same responses as requests sent one
   const delays = fc.array(fc.nat(4), { minLength: 4, maxLength: 4 });
   await fc.assert(
     fc.property(pipelines, delays, async (requests, delay) => {
-      const clock = { now: Date.now() };
-      const [one, other] = [await serve(t, { clock }), await serve(t, { clock, ...slowService(delay) })];
+      const [one, other] = [await serve(t), await serve(t, slowService(delay))];
       const [sequential, pipelined] = [await connectRaw(t, one.port), await connectRaw(t, other.port)];
       for (const [index, request] of [...requests, CLOSE].entries()) {
         sequential.write(request);
@@ -90,12 +90,12 @@ test('pipelined requests of any kind get the same responses as requests sent one
 });
 
 test('a consistent read does not join the reads of an earlier turn, which could return a newer value', async (t) => {
-  const { port, service } = await serve(t, { intercept() {} });
-  const client = await connectRaw(t, port);
-  client.write(get('/counter/c/consistent_value').repeat(2));
-  await ask(port, 'GET', '/livez');
-  client.write(get('/counter/c/consistent_value'));
-  await ask(port, 'GET', '/livez');
+  const { service, send } = await serve(t, { intercept() {} });
+  const read = get('/counter/c/consistent_value');
+  const { client, socket } = await send(read.repeat(2));
+  client.write(read);
+  await until(() => socket.bytesRead === 3 * read.length);
+  await waitTurns(2);
   t.is(service.calls.length, 2);
 });
 
@@ -118,14 +118,16 @@ test('half-closing after a mixed pipeline still gets every response', async (t) 
 
 test('a graceful shutdown waits for an increment that follows a request to node:http', async (t) => {
   const { intercept, arrived, release } = delayedWrites();
-  const { port, stop } = await serve(t, { intercept });
-  const [client, idle] = [await connectRaw(t, port), await connectRaw(t, port)];
-  client.write(get('/livez') + post('c', '1'));
+  const { service, send, stop } = await serve(t, { intercept });
+  const { client: idle } = await send('');
+  const { client } = await send(get('/livez') + post('c', '1'));
   await arrived(1);
   const stopped = stop(60_000);
+  service.clock.advance(MIN_IDLE_MS);
   await idle.closed();
   release();
   t.regex(await client.closed(), /Connection: close\r\n\r\n1$/);
+  await service.clock.elapse(TICK_MS);
   t.deepEqual(await stopped, { cut: 0 });
 });
 
@@ -159,12 +161,11 @@ test('a body in many one-byte chunks arrives intact', async (t) => {
 
 test('a watch ends if its client half-closed the connection before the watch began', async (t) => {
   const { intercept, arrived, release } = delayedWrites();
-  const { port } = await serve(t, { intercept });
-  const client = await connectRaw(t, port);
-  client.write(post('c', '1') + get('/counter/c', 'Accept: text/event-stream'));
+  const { send } = await serve(t, { intercept });
+  const { client, socket } = await send(post('c', '1') + get('/counter/c', 'Accept: text/event-stream'));
   client.endWriting();
   await arrived(1);
-  await ask(port, 'GET', '/livez');
+  await until(() => socket.readableEnded);
   release();
   t.is(responsesIn(await client.closed()).length, 2);
 });
@@ -257,14 +258,14 @@ test('a long pipeline on the fast path yields to the event loop', async (t) => {
 
 test('many connections that pipeline at the same moment share one budget per turn', async (t) => {
   const { counts, note } = perTurn();
-  const { port } = await serve(t, {
+  const { port, sockets } = await serve(t, {
     intercept({ proceed }) {
       note();
       proceed();
     },
   });
   const clients = await Promise.all(Array.from({ length: 32 }, () => connectRaw(t, port)));
-  await ask(port, 'GET', '/livez');
+  await until(() => sockets.length === clients.length);
   for (const client of clients) client.write(get('/counter/c').repeat(200) + CLOSE);
   await Promise.all(clients.map((client) => client.closed()));
   const budget = (MAX_PIPELINED * ALL_HTTP_BYTES_PER_TURN) / HTTP_BYTES_PER_TURN;

@@ -1,6 +1,5 @@
 /** Changes of assignment: subscriptions, overrides, and the waits that `until` caps. */
 import test, { type ExecutionContext } from 'ava';
-import { Quorate } from '../../../clients/js/src/quorate.ts';
 import { limitRow, verdictOf } from '../../../dashboard/plan.ts';
 import { MAX_OVERRIDES } from '../../../src/base/limits.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
@@ -9,6 +8,8 @@ import { isShadowName } from '../../../src/service/api/names.ts';
 import { unavailable } from '../../../src/service/api/reasons.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
 import { responding } from '../../app/node/test-service.ts';
+import { clientOf } from '../../client/idle-clock.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { command, serveResp } from '../resp/harness.ts';
 import { START } from './both-paths.ts';
 import { ask, serve } from './harness.ts';
@@ -33,7 +34,7 @@ const at = (offset: number) => new Date(START + offset).toISOString().replace('.
 
 async function customer(t: ExecutionContext, name = 'api:a') {
   const clock = { now: START };
-  const { port, service } = await serve(t, { clock, metrics: new Metrics() });
+  const { port, service } = await serve(t, { clock, metrics: new Metrics(new FakeClock()) });
   service.policies = POLICIES;
   const send = async (method: string, suffix: string, body: unknown = '', key?: string) => {
     const headers = {
@@ -258,11 +259,7 @@ test('the wait in the replay of a block counts down, for Redis and for the clien
   const { subscribe, service, clock, port } = await customer(t);
   const { connect, service: redis } = await serveResp(t, { cluster: service.cluster, clock });
   redis.policies = POLICIES;
-  const quorate = new Quorate({
-    nodes: [`http://127.0.0.1:${port}`],
-    timeout: 60_000,
-    attemptTimeout: 60_000,
-  });
+  const quorate = clientOf(t, [`http://127.0.0.1:${port}`]);
   await subscribe({ plan: 'free', blocked: true, until: at(HOUR), then: {} });
   for (const [elapsed, retryAfter, reply] of [
     [0, 3_600, /^-OVERLIMIT 3600 /],

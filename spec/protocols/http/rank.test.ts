@@ -6,6 +6,7 @@ import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { Leaders } from '../../../src/service/statistics/leaders.ts';
 import { SeededRandom } from '../../../testbed/random.ts';
 import { plain, type TestService } from '../../app/node/test-service.ts';
+import { START_TIME } from '../../fake-clock.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
 import { ask, connectRaw, get, serve } from './harness.ts';
 
@@ -39,7 +40,7 @@ test('the leaders are the start of a stable sort, whatever order the items come 
 });
 
 test('a ranking compares exact integers, breaks ties by name, and has only live counters under the prefix', async (t) => {
-  const clock = { now: Date.now() };
+  const clock = { now: START_TIME };
   const { send, ranked } = await start(t, { clock });
   const values = {
     nine: '9',

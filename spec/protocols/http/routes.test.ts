@@ -10,7 +10,7 @@ import { isCounterPath } from '../../../src/protocols/http/target.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
 import { ALL, tokensOf } from '../../service/auth/access.ts';
 import { testBothPaths } from './both-paths.ts';
-import { ask, type Reply, serve } from './harness.ts';
+import { ask, keepingAlive, type Reply, serve } from './harness.ts';
 
 const pathOf = ({ path }: Route) => path.replace(PLACEHOLDER, 'c');
 const headersOf = ({ accepts = 'text/plain' }: Route) => ({ Accept: `${accepts}, text/plain` });
@@ -105,6 +105,7 @@ testBothPaths(
 
 test('every route enforces the permission in its record', async (t) => {
   const { port } = await serve(t, { authenticator: new Authenticator(tokensOf(ALL)) });
+  const agent = keepingAlive(t);
   const lacking = {
     public: [],
     token: [],
@@ -119,7 +120,7 @@ test('every route enforces the permission in its record', async (t) => {
     const statusWith = async (token: string) => {
       const credentials = { Authorization: `Bearer ${token}`, 'Quorate-Token': token };
       const headers = { ...headersOf(route), ...credentials, 'Quorate-Limit': 'limit=1/1m' };
-      return (await ask(port, method, pathOf(route), { headers, body: method === 'POST' ? body : '' }))
+      return (await ask(port, method, pathOf(route), { agent, headers, body: method === 'POST' ? body : '' }))
         .status;
     };
     t.is((await statusWith('wrong')) === (isForwarded ? 403 : 401), permission !== 'public', path);

@@ -1,9 +1,10 @@
 import test from 'ava';
-import { REQUEST_TIMEOUT_MS } from '../../../src/base/limits.ts';
+import { LINGER_MS, REQUEST_TIMEOUT_MS } from '../../../src/base/limits.ts';
 import { createHandler } from '../../../src/protocols/http/app.ts';
 import { HttpServer } from '../../../src/protocols/http/server.ts';
 import { TIMEOUT_CHECK_INTERVAL_MS } from '../../../src/protocols/http/wire/fast-path.ts';
 import { apiOf, delayedWrites, TestService } from '../../app/node/test-service.ts';
+import { until } from '../../until.ts';
 import { ask, connectRaw, head, post, serve, TO_NODE_HTTP } from './harness.ts';
 
 /** The two ways to serve an increment, with the header that selects each. */
@@ -145,6 +146,7 @@ test('an endless chunked body is aborted with 413', async (t) => {
   client.write('1\r\n1\r\n');
   await client.received('may have at most 2048 bytes\n');
   client.write(piece.repeat(100));
+  service.clock.advance(LINGER_MS);
   const text = await client.closed();
   t.is(text.match(/HTTP\/1\.1/g)?.length, 1);
   t.deepEqual(service.calls, []);
@@ -235,7 +237,7 @@ for (const [by, ...fields] of SERVERS) {
 for (const [by, ...fields] of SERVERS) {
   test(`increments in flight are still answered if a CONNECT follows them${by}`, async (t) => {
     const { intercept, arrived, release } = delayedWrites();
-    const { port, stop } = await serve(t, { intercept });
+    const { port, drain } = await serve(t, { intercept });
     const client = await connectRaw(t, port);
     client.write(
       `${post('c', '1', ...fields)}${post('c', '2')}CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\nmore`,
@@ -248,7 +250,7 @@ for (const [by, ...fields] of SERVERS) {
       await client.closed(),
       /^HTTP\/1\.1 200 .*\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n3HTTP\/1\.1 501 .*\r\n\r\nCONNECT is not supported.*\n$/s,
     );
-    t.deepEqual(await stop(60_000), { cut: 0 });
+    t.deepEqual(await drain(), { cut: 0 });
   });
 }
 
@@ -258,25 +260,24 @@ for (const [what, behind] of [
 ] as const) {
   test(`a client that disconnects after pipelining increments${what} does not delay shutdown`, async (t) => {
     const { intercept, arrived } = delayedWrites();
-    const { port, errors, stop } = await serve(t, { intercept });
+    const { port, errors, sockets, drain } = await serve(t, { intercept });
     const client = await connectRaw(t, port);
     client.write(post('c', '1', TO_NODE_HTTP) + post('c', '2') + behind);
     await arrived(1);
     client.reset();
-    t.deepEqual(await stop(60_000), { cut: 0 });
+    await until(() => sockets[0]?.destroyed);
+    t.deepEqual(await drain(), { cut: 0 });
     t.deepEqual(errors, []);
   });
 }
 
 test('a client that half-closes its connection still gets its response', async (t) => {
   const { intercept, arrived, release } = delayedWrites();
-  const { port } = await serve(t, { intercept });
-  const client = await connectRaw(t, port);
-  client.write(post('c', '1'));
+  const { send } = await serve(t, { intercept });
+  const { client, socket } = await send(post('c', '1'));
   client.endWriting();
   await arrived(1);
-  // Once this round trip completes, the server has seen the half-close.
-  await ask(port, 'GET', '/livez');
+  await until(() => socket.readableEnded);
   release();
   t.regex(await client.closed(), /^HTTP\/1\.1 200 .*\r\n\r\n1$/s);
 });
@@ -298,14 +299,15 @@ for (const how of ['reset', 'endWriting'] as const) {
 
 test('a client that disconnects before its response is not reported as an error', async (t) => {
   const { intercept, arrived, release } = delayedWrites();
-  const { port, errors, stop } = await serve(t, { intercept });
+  const { port, errors, sockets, drain } = await serve(t, { intercept });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   await arrived(1);
   client.reset();
   release();
+  await until(() => sockets[0]?.destroyed);
   t.is((await ask(port, 'GET', '/livez')).text, 'ok');
-  t.deepEqual(await stop(60_000), { cut: 0 });
+  t.deepEqual(await drain(), { cut: 0 });
   t.deepEqual(errors, []);
 });
 

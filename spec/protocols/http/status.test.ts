@@ -6,11 +6,12 @@ import type { Result } from '../../../src/service/api/execute.ts';
 import { Metrics } from '../../../src/service/statistics/metrics.ts';
 import { type Call, TestService } from '../../app/node/test-service.ts';
 import { documentedMetrics } from '../../compatibility/names.ts';
+import { FakeClock } from '../../fake-clock.ts';
 import { LINUX, needing } from '../../needs.ts';
 import { ask, serve } from './harness.ts';
 
 needing(LINUX, test)('the reference documents exactly the metrics that a node exports', async (t) => {
-  const metrics = new Metrics();
+  const metrics = new Metrics(new FakeClock());
   metrics.disk = { used: 1_000, free: 2_000 };
   metrics.space = { available: 2_500, reserve: 500, isFull: false };
   metrics.policies.decisions.set('api', new Map([['free', { admitted: 1, rejected: 0, 'over-limit': 0 }]]));
@@ -53,7 +54,7 @@ test('disk metrics have no sample until they are measured, because 0 would trigg
 });
 
 test('metric names follow the Prometheus conventions for _total and base units', (t) => {
-  for (const { name, type } of metricsOf(new TestService(), new Metrics())) {
+  for (const { name, type } of metricsOf(new TestService(), new Metrics(new FakeClock()))) {
     t.is(name.endsWith('_total'), type === 'counter', name);
     t.notRegex(name, /_(?:ms|milliseconds|kilobytes|percent)\b/);
   }
@@ -78,7 +79,7 @@ test('histogram buckets are cumulative', (t) => {
 test('metrics count each outcome once and track requests in flight', (t) => {
   const calls: Call[] = [];
   const answer = (result: Result) => calls.shift()?.respond(result);
-  const { http: metrics } = new Metrics();
+  const { http: metrics } = new Metrics(new FakeClock());
   const execute = new TestService({ intercept: (call) => calls.push(call) }).metered(metrics);
   const outcomes = [
     { type: 'counted', value: 1n, slot: null },
@@ -115,7 +116,7 @@ test('metrics report relayed links, slow peers and failing lookups', (t) => {
     ...fault,
   }));
   const service = new TestService({ configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
-  t.deepEqual(exposition(metricsOf(service, new Metrics())).match(/^.*peer=.* 1$/gm), [
+  t.deepEqual(exposition(metricsOf(service, new Metrics(new FakeClock()))).match(/^.*peer=.* 1$/gm), [
     'quorate_link_relayed{peer="n0"} 1',
     'quorate_peer_slow{peer="n1"} 1',
     'quorate_peer_lookup_failing{peer="n2"} 1',
@@ -124,7 +125,7 @@ test('metrics report relayed links, slow peers and failing lookups', (t) => {
 
 test('the status names each kind of file that the node has rejected', async (t) => {
   for (const kind of ['tokens', 'credentials']) {
-    const metrics = Object.assign(new Metrics(), { files: { [kind]: { isRejected: true } } });
+    const metrics = Object.assign(new Metrics(new FakeClock()), { files: { [kind]: { isRejected: true } } });
     const { text } = await ask((await serve(t, { metrics })).port, 'GET', '/status');
     t.like(JSON.parse(text), {
       tokensRejected: false,
