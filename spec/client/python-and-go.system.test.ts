@@ -1,4 +1,5 @@
 /** Installs the Python and Go clients as their READMEs say, and runs the programs in those, their linters and their own tests. */
+
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
@@ -7,16 +8,14 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setDefaultCACertificates } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
-import { ProcessCluster, toleratePauses } from '../../testbed/cluster/processes.ts';
+import { ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { quorate } from '../../testbed/cluster/quorate.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { blocksOf } from '../markdown.ts';
 import { needing } from '../needs.ts';
+import { cluster } from '../shared-cluster.ts';
 import { CLIENTS, hasGo, PYTHON, PYTHON_ENV, pythonWith } from './toolchains.ts';
 
-toleratePauses();
-const cluster = await ProcessCluster.start(3, ['--policies', join(CLIENTS, '../examples/policies.yaml')]);
-test.after.always(() => cluster.dispose());
 const urls = cluster.nodes.map(({ url }) => url);
 
 const needs = (what: string, isPresent: boolean) => needing({ [what]: isPresent }, test);

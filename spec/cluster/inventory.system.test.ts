@@ -1,12 +1,12 @@
 /** Available stock and lists of holds, through the client and the CLI. */
+
 import test from 'ava';
 import { Quorate } from '../../clients/js/src/quorate.ts';
-import { eventually, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { eventually, type NodeProcess } from '../../testbed/cluster/processes.ts';
 import { quorate as cli } from '../../testbed/cluster/quorate.ts';
 import { fullTest } from '../extent.ts';
+import { cluster } from '../shared-cluster.ts';
 
-const cluster = await ProcessCluster.start(3);
-test.after.always(() => cluster.dispose());
 const nodes = cluster.nodes.map(({ url }) => url);
 const quorate = new Quorate({ nodes, timeout: 60_000 });
 const CART = { min: 0, ttl: '1h' } as const;

@@ -7,6 +7,8 @@
  * | `x.solo.test.ts`   | `npm test`              | its own     | real |
  * | `x.slow.test.ts`   | `npm run test:extended` | its own     | fake |
  * | `x.system.test.ts` | `npm run test:extended` | its own     | real |
+ *
+ * The system tests that import spec/shared-cluster.ts run in one shard, on one cluster.
  */
 import { globSync, readFileSync } from 'node:fs';
 
@@ -14,10 +16,12 @@ export type Kind = 'unit' | 'solo' | 'slow' | 'system';
 
 const ALL = 'spec/**/*.test.ts';
 const SHARDS = 'spec/runner/shards/*.ts';
+const CLUSTER_SHARD = 'spec/runner/cluster-shard.ts';
 /** The imports of a file whose cases depend on the seed. */
 const SEEDED = /from '(fast-check|.*\/(extent|properties|seed)\.ts)'/;
 
 export function kindOf(file: string): Kind {
+  if (file === CLUSTER_SHARD) return 'system';
   return (/\.(solo|slow|system)\.test\.ts$/.exec(file)?.[1] as Kind | undefined) ?? 'unit';
 }
 
@@ -26,6 +30,10 @@ export function filesOfKind(...kinds: readonly Kind[]): string[] {
   return globSync(ALL)
     .filter((file) => kinds.includes(kindOf(file)))
     .sort();
+}
+
+export function filesSharingCluster(): string[] {
+  return filesOfKind('system').filter((file) => readFileSync(file, 'utf8').includes("/shared-cluster.ts';"));
 }
 
 export function shards(): string[] {
@@ -37,8 +45,10 @@ export function filesOf(tier: string | undefined): string[] {
   switch (tier) {
     case 'quick':
       return [SHARDS, ...filesOfKind('solo')];
-    case 'extended':
-      return filesOfKind('slow', 'system');
+    case 'extended': {
+      const sharing = filesSharingCluster();
+      return [CLUSTER_SHARD, ...filesOfKind('slow', 'system').filter((file) => !sharing.includes(file))];
+    }
     case 'search':
       return globSync(ALL).filter((file) => SEEDED.test(readFileSync(file, 'utf8')));
     case 'full':

@@ -1,11 +1,11 @@
-/** Idempotency keys, limits, `quorate quota` and `quorate hold`, on a single-node cluster. */
-import test from 'ava';
-import { ProcessCluster } from '../../../testbed/cluster/processes.ts';
-import { quorate } from '../../../testbed/cluster/quorate.ts';
+/** Idempotency keys, limits, `quorate quota` and `quorate hold`. */
 
-const cluster = await ProcessCluster.start(1);
-test.after.always(() => cluster.dispose());
-const [{ node, url }] = cluster.nodes as [(typeof cluster.nodes)[0]];
+import test from 'ava';
+import type { NodeProcess } from '../../../testbed/cluster/processes.ts';
+import { quorate } from '../../../testbed/cluster/quorate.ts';
+import { cluster } from '../../shared-cluster.ts';
+
+const [{ node, url }] = cluster.nodes as [NodeProcess];
 
 /** Returns the trimmed output and the exit code of a command whose words are separated by spaces. */
 async function run(line: string): Promise<readonly [string, number]> {
