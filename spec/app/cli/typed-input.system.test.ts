@@ -5,6 +5,7 @@ import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { loadPolicies } from '../../../src/counter/policy/reload.ts';
 import { formatTokens, TokenReloader } from '../../../src/service/auth/tokens.ts';
 import { LAUNCHER } from '../../../testbed/built.ts';
 import { quorate } from '../../../testbed/cluster/quorate.ts';
@@ -30,6 +31,16 @@ test('a token file may have a byte order mark and CRLF, and one in UTF-16 is tol
   );
   t.regex((await quorate('tokens', 'list', '--file', marked)).output, /^shop +- +shop\//m);
   t.regex((await quorate('tokens', 'list', '--file', wide)).errors, /UTF-16/);
+});
+
+test('a policy file may have a byte order mark and CRLF, and one in UTF-16 is told so', async (t) => {
+  const { clean, marked, wide } = await saved(
+    directory,
+    'policies.yaml',
+    'policies:\n  a:\n    expire: 1h\n    prefix: a/\n',
+  );
+  t.is((await loadPolicies(marked)).policies.digest, (await loadPolicies(clean)).policies.digest);
+  await t.throwsAsync(loadPolicies(wide), { message: /UTF-16/ });
 });
 
 test('QUORATE_TOKEN from a file in UTF-16 is told so', async (t) => {

@@ -3,21 +3,10 @@ import test from 'ava';
 import { millisecondsOf } from '../../../clients/js/src/durations.ts';
 import { parseMoment } from '../../../src/app/cli/archives.ts';
 import { checkCredentials, readCredentials } from '../../../src/base/security/credentials.ts';
-import { loadPolicies } from '../../../src/counter/policy/reload.ts';
 import { millisecondsIn } from '../../../src/counter/policy/syntax.ts';
 import { settingOptions } from '../../../src/service/settings.ts';
 import { temporaryDirectory } from '../../consensus/store/temporary.ts';
 import { saved } from './notepad.ts';
-
-test('a policy file may have a byte order mark and CRLF, and one in UTF-16 is told so', async (t) => {
-  const { clean, marked, wide } = await saved(
-    await temporaryDirectory(t),
-    'policies.yaml',
-    'policies:\n  a:\n    expire: 1h\n    prefix: a/\n',
-  );
-  t.is((await loadPolicies(marked)).policies.digest, (await loadPolicies(clean)).policies.digest);
-  await t.throwsAsync(loadPolicies(wide), { message: /UTF-16/ });
-});
 
 test('a secret may have a byte order mark and CRLF, and one in UTF-16 is told so', async (t) => {
   const { marked, wide } = await saved(await temporaryDirectory(t), 'secret', `${'s'.repeat(40)}\n`);
