@@ -53,7 +53,7 @@ async function succeeds(t: ExecutionContext, nodes: readonly string[], line: str
 async function proxy(
   t: ExecutionContext,
   node: NodeProcess,
-  pattern: RegExp,
+  pattern: Pick<RegExp, 'test'>,
   fault: (response: ServerResponse, body: string) => void,
 ) {
   const server = createServer(async (request, response) => {
@@ -85,6 +85,29 @@ function losingFirst(t: ExecutionContext, pattern: RegExp): Promise<string[]> {
 
 const breakOff = (response: ServerResponse, body: string) =>
   response.write(body.slice(0, -20), () => response.destroy());
+
+/**
+ * Proxies for `nodes`. Only one is up at a time: it breaks its response to a request that matches `pattern`, and the next takes over.
+ * If all were up, a command would skip a node that is slow for a moment, and never meet its fault.
+ */
+function failingInTurn(
+  t: ExecutionContext,
+  nodes: readonly NodeProcess[],
+  pattern: RegExp,
+  faults: readonly Parameters<typeof proxy>[3][] = [breakOff],
+): Promise<string[]> {
+  let turn = 0;
+  const proxies = nodes.map((node, at) => {
+    const fault = faults[at];
+    const isFaulty = (request: string) => at !== turn || (fault !== undefined && pattern.test(request));
+    return proxy(t, node, { test: isFaulty }, (response, body) => {
+      if (at !== turn) return void response.destroy();
+      turn += 1;
+      fault?.(response, body);
+    });
+  });
+  return Promise.all(proxies);
+}
 
 test('a list can mix addresses and URLs', (t) => {
   t.deepEqual(parseTargets('DB1:7777, db1,::1,HTTPS://db2:443/q/,http://[::1]:1'), [
@@ -165,16 +188,16 @@ test('so does a move of the leadership, unless another node completes it', async
 });
 
 test('a broken download starts over at another node for a file, and fails for a pipe', async (t) => {
-  const broken = await proxy(t, a, /^GET \/(export|usage)/, breakOff);
-  const shortened = await proxy(t, b, /^GET \/export/, (response, body) => response.end(body.slice(0, -20)));
+  const shorten = (response: ServerResponse, body: string) => response.end(body.slice(0, -20));
+  const nodes = await failingInTurn(t, [a, b, c], /^GET \/export/, [breakOff, shorten]);
   const file = await fileWith(t, 'previous');
-  const { errors } = await succeeds(t, [broken, shortened, c.node], `export --output ${file}`);
+  const { errors } = await succeeds(t, nodes, `export --output ${file}`);
   t.is(errors.match(/interrupted/g)?.length, 2);
   t.like(await countersIn(await readFile(file, 'utf8')), [{ name: 'apples', value: '5' }]);
-  await succeeds(t, [broken, c.node], `usage --prefix apples --output ${file}`);
+  await succeeds(t, await failingInTurn(t, [a, c], /^GET \/usage/), `usage --prefix apples --output ${file}`);
   t.regex(await readFile(file, 'utf8'), /^name[^\n]*\napples[^\n]*\n$/);
   t.deepEqual(await readdir(dirname(file)), ['counters.ndjson']);
-  const piped = await run([broken, c.node], 'export');
+  const piped = await run(await failingInTurn(t, [a, c], /^GET \/export/), 'export');
   t.is(piped.code, 1);
   await t.throwsAsync(countersIn(piped.output), { code: 'truncated' });
 });
@@ -269,13 +292,12 @@ test('a command does not fail over to another cluster that was down when it bega
 });
 
 test('an import continues at another node, and names the one that may still write', async (t) => {
-  const nodes = [empty.node, await proxy(t, a, /"counters"/, breakOff), b.node];
+  const listed = async () => [empty.node, ...(await failingInTurn(t, [a, b], /"counters"/))];
   const file = await fileWith(t, await backupOf([{ name: 'pears', value: '7' }]));
-  t.regex(
-    (await succeeds(t, nodes, `import ${file}`)).errors,
-    /were retried.*Warning: .*\/db may still apply/s,
-  );
-  t.like(await run(nodes, `import --overwrite ${file}`), { code: 3 });
+  const nodes = await listed();
+  const { errors } = await succeeds(t, nodes, `import ${file}`);
+  t.regex(errors, new RegExp(`were retried.*Warning: .*${nodes[1]?.slice(0, -1)}.* may still apply`, 's'));
+  t.like(await run(await listed(), `import --overwrite ${file}`), { code: 3 });
   t.is((await c.request('GET', '/counter/pears/consistent_value')).body, '7');
 });
 
