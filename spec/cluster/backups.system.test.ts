@@ -339,16 +339,12 @@ test('an incremental file has only what has changed, and restarts leave only the
   t.true((await chainsIn(location)).length >= 2);
 });
 
-test("a directory on the node's own disk gets a warning, because it may be an empty mount point", async (t) => {
-  const { node } = await single(t, await temporaryDirectory(t));
-  await nextBackup(node);
-  t.is(node.log.match(/"backups stored locally"/g)?.length, 1);
-});
-
-test('a directory that hangs does not keep a node from exiting', async (t) => {
+test("a directory on the node's own disk gets a warning, and doesn't keep the node from exiting if it hangs", async (t) => {
   const location = await temporaryDirectory(t);
   const { node } = await single(t, location);
   await nextBackup(node);
+  // It may be an empty mount point.
+  t.is(node.log.match(/"backups stored locally"/g)?.length, 1);
   const [{ store }] = (await chainsIn(location)) as [Chain];
   // Opening a FIFO blocks until it has a reader, much like a file whose NFS server is gone.
   await eventually(

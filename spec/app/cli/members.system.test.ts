@@ -57,14 +57,27 @@ test('members lists the nodes, adds one, and removes another, which then exits',
   t.deepEqual(JSON.parse(output).actors.sort(), [first.node, third.node].sort());
 });
 
-test('a node that lost its disk is replaced, and the printed command forgets the old one', async (t) => {
-  const { cluster, first } = await clusterOf(t, 3);
+test('a node that lost its disk is replaced, though never by a member, and the printed command forgets it', async (t) => {
+  const { cluster, first, members } = await clusterOf(t, 3);
   const lost = cluster.nodes[2] as NodeProcess;
   t.is((await lost.request('POST', '/counter/a', '5')).body, '5');
+  const shrinking = await members('replace', lost.node, first.node);
+  t.regex(shrinking.errors, /is already a member/);
+  t.is(shrinking.code, 1);
+  t.is(JSON.parse((await members('--json')).output).actors.length, 3);
   await lost.stop('SIGKILL');
   await cluster.lose(lost);
   await eventually('the node is unreachable', async () =>
     (await first.request('GET', '/readyz')).body.includes('2 of 3 nodes') ? true : null,
+  );
+  await eventually(
+    'the members say so',
+    async () => (await first.request('GET', '/config')).body.includes('unreachableSince') || null,
+  );
+  // The other member's disk may be on its way to that address.
+  t.regex(
+    (await members('replace', first.node, lost.node)).errors,
+    /is already a member.*Start the node there/,
   );
   const early = await quorate('members', 'replace', lost.node, lost.node, '--node', first.node);
   t.regex(early.errors, /is not responding, so it was not replaced/);
@@ -152,24 +165,6 @@ test('removing half of the nodes or more needs --force', async (t) => {
   t.is(rejected.code, 1);
   t.regex(rejected.errors, /keeps only 1 of the 2 current nodes.*--force/);
   t.like(await members('remove', removed, '--force'), { code: 0 });
-});
-
-test('replace does not shrink the cluster if the new node is already a member', async (t) => {
-  const { first, last, members } = await clusterOf(t, 3);
-  const { code, errors } = await members('replace', last.node, first.node);
-  t.regex(errors, /is already a member/);
-  t.is(code, 1);
-  t.is(JSON.parse((await members('--json')).output).actors.length, 3);
-  // The other member's disk may be on its way to that address.
-  await last.stop('SIGKILL');
-  await eventually(
-    'the node is down',
-    async () => (await members('--json')).output.includes('unreachableSince') || null,
-  );
-  t.regex(
-    (await members('replace', first.node, last.node)).errors,
-    /is already a member.*Start the node there/,
-  );
 });
 
 /** Kills both nodes, and starts the disk of `old` at the address of `dead`. */
