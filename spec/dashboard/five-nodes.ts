@@ -1,17 +1,17 @@
 /** Checks the dashboard of five nodes with long host names, large values and awkward counter names. */
 import { strict as assert } from 'node:assert';
 import type { Browser, Locator, Page } from 'playwright-core';
-import { type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
+import { type NodeProcess, ProcessCluster, TIMEOUT_MS } from '../../testbed/cluster/processes.ts';
 
 const HOST = 'quorate-0.quorate.production.svc.cluster.local';
 const LONG_NAME = 'ratelimit:production:api:/v1/checkout/sessions:user:1234567';
 /** On both sides of each breakpoint in style.css. */
 const WIDTHS = [1_200, 1_001, 1_000, 641, 640, 340];
 
-export async function checkFiveNodes(browser: Browser, timeoutMs: number): Promise<void> {
+export async function checkFiveNodes(browser: Browser): Promise<void> {
   const cluster = await ProcessCluster.start(5);
   const page = await browser.newPage();
-  page.setDefaultTimeout(timeoutMs);
+  page.setDefaultTimeout(TIMEOUT_MS);
   try {
     const [serving, other] = cluster.nodes as [NodeProcess, NodeProcess];
     for (const name of [LONG_NAME, ' ', '\u202egnp.exe'])
@@ -32,7 +32,6 @@ export async function checkFiveNodes(browser: Browser, timeoutMs: number): Promi
     await page.close();
     await cluster.dispose();
   }
-  console.log('five nodes, long names and large values fit at every width');
 }
 
 /** These nodes have no policies. */

@@ -14,11 +14,11 @@ const NAMES = [
   'votes/no',
   'votes/yes',
 ];
-/** Low enough that some writes are rejected. */
-const LIMITS = 'limit=10/1s&limit=100000/day';
+/** Low enough that writes are rejected, however slow the machine is. */
+const LIMITS = 'limit=2/1m&limit=100000/day';
 const CLIENTS = 24;
 /** The average pause between a response and the client's next request. */
-const THINK_TIME_MS = 8;
+const THINK_TIME_MS = 250;
 
 /** A realistic-looking workload of increments and reads, with skewed counters and a rate that varies over time. */
 export class Load {

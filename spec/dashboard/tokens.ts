@@ -3,7 +3,7 @@ import { strict as assert } from 'node:assert';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
-import { freePorts, NodeProcess } from '../../testbed/cluster/processes.ts';
+import { freePorts, NodeProcess, TIMEOUT_MS } from '../../testbed/cluster/processes.ts';
 import { listOf } from '../service/auth/access.ts';
 
 const TOKENS = {
@@ -14,7 +14,7 @@ const TOKENS = {
   prometheus: {},
 };
 
-export async function checkTokens(browser: Browser, directory: string, timeoutMs: number): Promise<void> {
+export async function checkTokens(browser: Browser, directory: string): Promise<void> {
   const [file, secret] = [join(directory, 'tokens.json'), join(directory, 'secret')];
   await writeFile(file, JSON.stringify(listOf(TOKENS)));
   await writeFile(secret, 's'.repeat(32));
@@ -31,7 +31,7 @@ export async function checkTokens(browser: Browser, directory: string, timeoutMs
   ]);
   const open = async (password: string, url = `${node.url}/#/cluster`) => {
     const page = await browser.newPage({ httpCredentials: { username: '', password } });
-    page.setDefaultTimeout(timeoutMs);
+    page.setDefaultTimeout(TIMEOUT_MS);
     await page.goto(url);
     return page;
   };
@@ -57,7 +57,6 @@ export async function checkTokens(browser: Browser, directory: string, timeoutMs
   } finally {
     await node.stop('SIGKILL');
   }
-  console.log('a token sees only its own counters and actions, and the page reports when it is revoked');
 }
 
 async function checkSearch(page: Page): Promise<void> {
