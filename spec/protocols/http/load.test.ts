@@ -1,28 +1,19 @@
 /** `POST /load`. */
 import test from 'ava';
-import * as fc from 'fast-check';
 import { BULK_WRITES_AT_ONCE, LOAD_RETENTION_MS, LOAD_ROWS } from '../../../src/base/limits.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import { Authenticator } from '../../../src/service/auth/authenticator.ts';
-import { type Call, delayedWrites, TestService } from '../../app/node/test-service.ts';
+import { type Call, delayedWrites } from '../../app/node/test-service.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
-import { runs } from '../../extent.ts';
 import { START_TIME } from '../../fake-clock.ts';
 import { tokensOf } from '../../service/auth/access.ts';
 import { ask, serve } from './harness.ts';
+import { load, rowsOf } from './loads.ts';
 
 const DAY = 86_400_000;
 const POLICIES = parsePolicies(`policies:
   api: { prefix: "api:", expire: never, default: free, plans: { free: { limit: 10/month }, pro: { limit: 1000/month } } }
 `);
-
-async function load(port: number, rows: readonly object[], more = {}, token?: string) {
-  const { status, text } = await ask(port, 'POST', '/load', {
-    body: JSON.stringify({ id: 'one', mode: 'add', rows, ...more }),
-    headers: token === undefined ? {} : { Authorization: `Bearer ${token}` },
-  });
-  return { status, ...JSON.parse(text) };
-}
 
 async function listed(port: number) {
   const { counters } = JSON.parse((await ask(port, 'GET', '/counters')).text);
@@ -31,7 +22,6 @@ async function listed(port: number) {
 
 const read = (port: number, name: string) => ask(port, 'GET', `/counter/${name}/consistent_value`);
 const totalOf = async (port: number, name: string) => (await read(port, name)).text;
-const rowsOf = (length: number) => Array.from({ length }, (_, at) => ({ name: `c${at}`, amount: at + 1 }));
 
 test('a source is added under only one ID', async (t) => {
   const { port } = await serve(t);
@@ -213,38 +203,4 @@ test('a live write never waits for more than one slice, however many loads there
   }
   t.is((await live).text, '1');
   for (const result of await Promise.all(loads)) t.like(result, { loaded: 2 * BULK_WRITES_AT_ONCE });
-});
-
-test('runs at two of three nodes count each row once, through lost, failed and delayed writes', async (t) => {
-  const fault = fc.constantFrom('none', 'none', 'none', 'applied', 'dropped', 'delayed', 'unavailable');
-  const property = fc.property(fc.array(fault, { maxLength: 60, size: 'max' }), async (faults) => {
-    const clock = { now: Date.UTC(2027, 0) };
-    const cluster = TestCluster.led(['a', 'b', 'c'], { clock });
-    cluster.crash('c');
-    const delayed: Call[] = [];
-    const intercept = (call: Call) => {
-      const next = faults.pop() ?? 'none';
-      if (next === 'none') call.proceed();
-      else if (next === 'applied') call.proceed(() => call.respond({ type: 'unknown' }));
-      else call.respond(next === 'unavailable' ? { type: next, reason: 'no majority' } : { type: 'unknown' });
-      if (next === 'delayed') delayed.push(call);
-    };
-    const rows = rowsOf(5);
-    await Promise.all(
-      ['a', 'b'].map(async (node) => {
-        const { port, stop } = await serve(t, { cluster, node, intercept });
-        while ((await load(port, node === 'a' ? rows : rows.toReversed())).status !== 200);
-        await stop(0);
-      }),
-    );
-    clock.now += 8 * DAY;
-    cluster.settle();
-    await Promise.all(delayed.map((call) => new Promise((done) => call.proceed(done))));
-    const service = new TestService({ cluster, node: 'b' });
-    for (const { name, amount } of rows)
-      t.like(service.run({ type: 'linearizable read', counter: name, all: false }), {
-        state: { total: BigInt(amount) },
-      });
-  });
-  await fc.assert(property, { numRuns: runs(100) });
 });
