@@ -22,6 +22,7 @@ import {
   type QuorateOptions,
   type Rejection,
 } from '../../clients/js/src/quorate.ts';
+import { codeOf } from '../../clients/js/src/reply.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { createDirectory } from '../consensus/store/temporary.ts';
 import { pacedClock } from './paced-clock.ts';
@@ -557,7 +558,7 @@ test('a misconfiguration gets 500 and is reported, even when failing open', asyn
   // Only the check that lacks a plan is retried until its timeout.
   const hurrying: typeof fetch = async (url, init) => {
     const response = await fetch(url, init);
-    if (response.headers.get('Quorate-Error') === 'plan-unknown') clock.hurry();
+    if (codeOf(response.headers) === 'plan-unknown') clock.hurry();
     return response;
   };
   const cases: [string, Partial<QuorateOptions>, string][] = [
