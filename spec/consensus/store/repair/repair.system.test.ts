@@ -21,6 +21,7 @@ import { damageCounter } from '../../../../testbed/cluster/damaging.ts';
 import { quorate } from '../../../../testbed/cluster/quorate.ts';
 import { diskTest, mountDisk, resizeDisk } from '../disk.ts';
 import { allPendingOf, chosen, counterWrite, nothing, pending, persist, writeOf } from '../samples.ts';
+import { storeClock } from '../store-clock.ts';
 import { temporaryDirectory } from '../temporary.ts';
 import { openTestStore } from '../test-store.ts';
 
@@ -37,7 +38,7 @@ function withManifest<T>(directory: string, use: (manifest: Manifest) => T): T {
 async function stored(t: ExecutionContext, { writes = [] as StoreWrite[], disk = '' } = {}) {
   const data = disk || (await temporaryDirectory(t));
   const directory = join(data, '3');
-  const options = { machine, directory, durability: 'disk' } as const;
+  const options = { machine, directory, durability: 'disk', clock: storeClock() } as const;
   const store = await openTestStore(options);
   for (const write of [writeOf(counterWrite('apples', chosen(1))), ...writes]) await persist(store, write);
   const [id, position] = [store.identity, store.position()];
