@@ -569,6 +569,8 @@ for (const operation of operations) {
       for (const Accept of accepts) {
         const { port, service: node } = await serve(t, { ...service, authenticator });
         node.policies = POLICIES;
+        // The example of GET /changes waits for a change that never comes.
+        Object.assign(node.clock, { pause: async (ms: number) => node.clock.advance(ms) });
         for (const [method, path, body] of after) await ask(port, method, path, { body });
         // Generated clients accept any type, and label their bodies. @hey-api/openapi-ts 0.99.0 then parses by Content-Type.
         const isJson = `${body}`.startsWith('{');

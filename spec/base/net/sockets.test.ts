@@ -47,7 +47,8 @@ function listen(socket: Socket) {
   };
 }
 
-const all = (length: number) => Buffer.from(Array.from({ length }, (_, at) => at % 251));
+const PATTERN = Uint8Array.from({ length: 251 }, (_, at) => at);
+const all = (length: number) => Buffer.alloc(length, PATTERN);
 
 test('dialed and accepted sockets all read into the same buffer', async (t) => {
   const buffers = new Set<ArrayBufferLike>();
