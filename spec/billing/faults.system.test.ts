@@ -12,6 +12,7 @@ import { SeededRandom } from '../../testbed/random.ts';
 import { temporaryDirectory } from '../consensus/store/temporary.ts';
 import { fullTest } from '../extent.ts';
 import { needing, unless } from '../needs.ts';
+import { SEED } from '../seed.ts';
 import { Client, INTERFACES, nameOf } from './client.ts';
 import { type Invoice, invoicesIn, JOB, runJob } from './job.ts';
 import { FAULTS, NamespacedCluster, type NamespacedNode } from './namespaced-cluster.ts';
@@ -42,7 +43,6 @@ const CUSTOMERS: Pick<Customer, 'plans' | 'actions'>[] = [
   { plans: ['metered'], actions: ['grant'] },
   { plans: ['prepaid', 'metered'], actions: ['reset', 'refund', 'grant', 'grant', 'revoke'] },
 ];
-const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
 const endOf = (month: number) => Date.UTC(2030, month + 1);
 
 /** Repeats each step in its own loop while `during` runs, and then waits for the steps in flight. */
@@ -59,7 +59,7 @@ async function repeating(steps: readonly (() => Promise<unknown>)[], during: () 
 async function crossMidnight(cluster: NamespacedCluster, month: number, random: SeededRandom) {
   await pause(Math.max(500, endOf(month) - cluster.now - random.below(800)));
   const victim = random.pick(cluster.nodes);
-  const heal = await cluster.inject(FAULTS[(seed + month) % FAULTS.length] ?? 'kill', victim);
+  const heal = await cluster.inject(FAULTS[(SEED + month) % FAULTS.length] ?? 'kill', victim);
   await pause(2_000);
   cluster.setClocks(cluster.now + FINAL_AFTER_MS);
   await pause(1_500);
@@ -84,8 +84,7 @@ async function tryEveryInterface(support: Client, application: Client, customers
 }
 
 async function run(t: ExecutionContext, months: number) {
-  t.log(`QUORATE_SEED=${seed}`);
-  const random = new SeededRandom(seed);
+  const random = new SeededRandom(SEED);
   const fork = () => new SeededRandom(random.below(2 ** 31));
   const directory = await temporaryDirectory(t);
   const cluster = new NamespacedCluster(directory);

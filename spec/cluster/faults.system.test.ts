@@ -3,6 +3,7 @@ import { type NodeProcess, ProcessCluster } from '../../testbed/cluster/processe
 import { fullTest, inFull, sized } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
+import { SEED } from '../seed.ts';
 import { traceCheck } from '../trace/examine.ts';
 
 const COUNTERS = Array.from({ length: 12 }, (_, index) => `stock-${index}`);
@@ -19,15 +20,19 @@ interface Scene {
 
 function scenario(title: string, size: number, faults: (scene: Scene) => Promise<void>): void {
   (size > 3 ? fullTest : test)(`${size} processes under load: ${title}`, async (t: ExecutionContext) => {
-    const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
-    t.log(`QUORATE_SEED=${seed}`);
     const cluster = await ProcessCluster.start(
       size,
       ['--read-timeout', '1s', '--minority', 'accept'],
       traceCheck(),
     );
     t.teardown(() => cluster.dispose());
-    const load = new Load({ targets: cluster.nodes, clients: 16, counters: COUNTERS, seed, pace: PACE });
+    const load = new Load({
+      targets: cluster.nodes,
+      clients: 16,
+      counters: COUNTERS,
+      seed: SEED,
+      pace: PACE,
+    });
     load.start();
     try {
       await load.succeeds(STRETCH);

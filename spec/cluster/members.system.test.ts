@@ -8,6 +8,7 @@ import { configOf, eventually, type NodeProcess, ProcessCluster } from '../../te
 import { fullTest, inFull } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
+import { SEED } from '../seed.ts';
 
 const COUNTERS = Array.from({ length: 12 }, (_, index) => `stock-${index}`);
 /** The number of operations that must succeed between two events. */
@@ -34,11 +35,15 @@ function scenario(
   declare: typeof fullTest = test,
 ): void {
   declare(`membership change under load: ${title}`, async (t) => {
-    const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
-    t.log(`QUORATE_SEED=${seed}`);
     const cluster = await ProcessCluster.start(size, ['--read-timeout', '1s', '--minority', 'accept']);
     t.teardown(() => cluster.dispose());
-    const load = new Load({ targets: [...cluster.nodes], clients: 16, counters: COUNTERS, seed, pace: PACE });
+    const load = new Load({
+      targets: [...cluster.nodes],
+      clients: 16,
+      counters: COUNTERS,
+      seed: SEED,
+      pace: PACE,
+    });
     load.start();
     try {
       await load.succeeds(STRETCH);

@@ -3,6 +3,7 @@ import { ProcessCluster } from '../../testbed/cluster/processes.ts';
 import { SeededRandom } from '../../testbed/random.ts';
 import { buyAll } from '../history/buyers.ts';
 import { Sale } from '../history/sale.ts';
+import { SEED } from '../seed.ts';
 import { traceCheck } from '../trace/examine.ts';
 
 /** Set `QUORATE_STOCK=10000` for a longer run. */
@@ -10,9 +11,7 @@ const STOCK = Number(process.env.QUORATE_STOCK ?? 1_200);
 const CLIENTS = 64;
 
 test('64 clients sell out a stock without overselling while nodes are killed and paused', async (t) => {
-  const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
-  t.log(`QUORATE_SEED=${seed}`);
-  const random = new SeededRandom(seed);
+  const random = new SeededRandom(SEED);
   const cluster = await ProcessCluster.start(3, [], traceCheck());
   t.teardown(() => cluster.dispose());
   const { nodes } = cluster;

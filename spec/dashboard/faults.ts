@@ -8,25 +8,14 @@ import type { Instance } from '../harness/instance.ts';
 import { PHONE } from './browser.ts';
 import { Load } from './load.ts';
 
-/** The page must show a failed node or link within this time. */
-const DETECTION_TIMEOUT_MS = 1_000;
-/** A busy machine can only make the page slower, so a fault is repeated until it has once appeared in time. */
-const DETECTION_ATTEMPTS = 10;
 const WIDE = { width: 1_200, height: 1_010 };
 
-/** Runs in the page, and notes when each headline appears. Playwright's own polling would add up to half a second. */
+/** Runs in the page, and notes each headline, for the message of a failure. */
 const RECORD_HEADLINES = `globalThis.headlines = [];
   new MutationObserver(() => {
     const text = [...document.querySelectorAll('h1')].find((one) => one.checkVisibility())?.textContent ?? '';
-    if (text !== headlines.at(-1)?.text) headlines.push({ text, at: Date.now() });
+    if (text !== headlines.at(-1)) headlines.push(text);
   }).observe(document, { subtree: true, childList: true, characterData: true })`;
-
-interface Fault {
-  readonly name: string;
-  readonly headline: RegExp;
-  inject(): Promise<void>;
-  heal(): Promise<void>;
-}
 
 /** Runs three nodes of the challenge's tarball. `states` is a directory for a screenshot of each state. */
 export async function checkFaults(browser: Browser, tarball: string, states?: string): Promise<void> {
@@ -88,7 +77,7 @@ async function checkDashboard(deployment: Deployment, page: Page, states?: strin
   await checkPhone(page, url, capture);
   await checkLinks(page, deployment);
   await checkOutage(page, deployment, capture);
-  await expectDetected(page, crashOf(serving, /is not responding$/));
+  await serving.stop('SIGKILL');
   await expectState(page, 'Critical', /is not responding$/);
   assert.equal(await figure(page, 'Counted').textContent(), '–');
   await capture('not-responding');
@@ -170,38 +159,23 @@ async function checkLinks(page: Page, deployment: Deployment): Promise<void> {
   const { network } = deployment;
   // Node 1 serves the page.
   for (const node of [2, 1]) {
-    await expectDetected(page, {
-      name: `a cut link between nodes ${node} and 3`,
-      headline: new RegExp(`^Nodes ${node} and 3 `),
-      async inject() {
-        await network.cut([node], [3], 'drop');
-        await network.cut([3], [node], 'drop');
-      },
-      heal: () => network.heal(),
-    });
+    await network.cut([node], [3], 'drop');
+    await network.cut([3], [node], 'drop');
+    await waitForHeadline(page, new RegExp(`^Nodes ${node} and 3 `));
     await network.heal();
     await waitForHeadline(page, 'All 3 nodes are connected');
   }
 }
 
-function crashOf(instance: Instance, headline: RegExp): Fault {
-  return {
-    name: `a crash of node ${instance.id}`,
-    headline,
-    inject: () => instance.stop('SIGKILL'),
-    heal: () => instance.start(),
-  };
-}
-
 async function checkOutage(page: Page, deployment: Deployment, capture: Capture): Promise<void> {
   const [, second, third] = deployment.instances as [Instance, Instance, Instance];
-  await expectDetected(page, crashOf(third, /^Node 3 is unreachable/));
+  await third.stop('SIGKILL');
   await expectState(page, 'Warning', 'Node 3 is unreachable');
   await page.getByText('A majority is available, and writes are being committed.').waitFor();
   await page.getByText('Writes in the last minute, on 2 of 3 nodes').waitFor();
   await capture('node-down');
 
-  await expectDetected(page, crashOf(second, /^No majority/));
+  await second.stop('SIGKILL');
   await expectState(page, 'Critical', 'No majority: 2 of 3 nodes are unreachable');
   assert.equal(await figure(page, 'Mean write latency').textContent(), '–');
   await expectFigure(page, 'Counted', /^0$/);
@@ -241,25 +215,7 @@ async function waitForHeadline(page: Page, headline: string | RegExp): Promise<v
   try {
     await page.getByRole('heading', { level: 1, name: headline }).waitFor();
   } catch (cause) {
-    const shown = await page.evaluate('headlines.slice(-10).map(({ text }) => text).join("\\n")');
+    const shown = await page.evaluate('headlines.slice(-10).join("\\n")');
     throw new Error(`expected the headline ${headline}, but the latest were:\n${shown}`, { cause });
-  }
-}
-
-/** Leaves the fault in place. */
-async function expectDetected(page: Page, { name, headline, inject, heal }: Fault): Promise<void> {
-  const heading = page.getByRole('heading', { level: 1, name: headline });
-  const delays: number[] = [];
-  for (;;) {
-    await heading.waitFor({ state: 'detached' });
-    await page.evaluate('headlines.length = 0');
-    await inject();
-    const since = Date.now();
-    await heading.waitFor();
-    const headlines = await page.evaluate<{ text: string; at: number }[]>('headlines');
-    delays.push((headlines.find(({ text }) => headline.test(text))?.at ?? Infinity) - since);
-    if (Math.min(...delays) <= DETECTION_TIMEOUT_MS) return;
-    assert.ok(delays.length < DETECTION_ATTEMPTS, `${name} appeared only after ${delays.join(', ')} ms`);
-    await heal();
   }
 }

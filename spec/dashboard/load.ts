@@ -1,5 +1,7 @@
 import { Agent, request } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
+import { SeededRandom } from '../../testbed/random.ts';
+import { SEED } from '../seed.ts';
 
 const NAMES = [
   'emails',
@@ -23,6 +25,7 @@ const THINK_TIME_MS = 250;
 /** A realistic-looking workload of increments and reads, with skewed counters and a rate that varies over time. */
 export class Load {
   readonly #agent = new Agent({ keepAlive: true });
+  readonly #random = new SeededRandom(SEED);
   #isStopped = false;
 
   constructor(urls: readonly string[]) {
@@ -36,12 +39,12 @@ export class Load {
 
   async #run(url: string): Promise<void> {
     while (!this.#isStopped) {
-      const name = NAMES[Math.floor(Math.random() ** 2 * NAMES.length)] ?? '';
-      const isRead = Math.random() < 0.4;
+      const name = NAMES[Math.floor(this.#random.next() ** 2 * NAMES.length)] ?? '';
+      const isRead = this.#random.next() < 0.4;
       const limit = !isRead && name.startsWith('quota/') ? `?${LIMITS}` : '';
       await this.#send(`${url}/counter/${encodeURIComponent(name)}${limit}`, isRead ? null : '1');
       const slowdown = 1 + 0.6 * Math.sin(performance.now() / 9_000);
-      await pause(2 * Math.random() * THINK_TIME_MS * slowdown);
+      await pause(2 * this.#random.next() * THINK_TIME_MS * slowdown);
     }
   }
 

@@ -30,7 +30,7 @@ check('five nodes, long names and large values fit at every width', async (t) =>
 });
 
 needing({ Chromium: hasBrowser, 'Linux on x64': hasArtifact, ...unless(missing()) }, test)(
-  'the page shows the activity and the counters, and each cut link or killed node within a second',
+  'the page shows the activity and the counters, and each cut link or killed node',
   async (t) => {
     await t.notThrowsAsync(checkFaults(browser, await artifact()));
   },

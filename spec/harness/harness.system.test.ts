@@ -12,6 +12,7 @@ import { eventually } from '../../testbed/cluster/processes.ts';
 import { missing } from '../../testbed/network/network.ts';
 import { fullTest } from '../extent.ts';
 import { needing, unless } from '../needs.ts';
+import { SEED } from '../seed.ts';
 import { missedExpectations, show } from './report.ts';
 import { type RunOptions, runScenario } from './run.ts';
 import { scenarioNamed, scenarios } from './scenarios/index.ts';
@@ -59,7 +60,7 @@ if (reason !== null) {
 
   const options = (): RunOptions => ({
     tarball: archive,
-    seed: Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000),
+    seed: SEED,
     cut: 'drop',
     scale: SHORTENED,
   });

@@ -2,4 +2,4 @@
 import { include } from './declare.ts';
 import { filesSharingCluster } from './kinds.ts';
 
-for (const file of filesSharingCluster()) await include(file);
+await include(filesSharingCluster());

@@ -19,18 +19,25 @@ const ownFile = relative('.', fileURLToPath(ava.meta.file));
 const assertNoRealTime = ['unit', 'slow'].includes(kindOf(ownFile)) ? watchRealTime() : null;
 /** The file that is declaring its tests. In a shard, it isn't the one that AVA has started. */
 let file = ownFile;
+/** AVA starts the tests right after the first is declared, so these wait while a shard loads its other files. */
+let postponed: (() => void)[] | null = null;
 
-/** Adds the tests of another file to this process. */
-export async function include(other: string): Promise<void> {
-  file = other;
-  await import(`../../${other}`);
+/** Adds the tests of other files to this process. */
+export async function include(files: readonly string[]): Promise<void> {
+  postponed = [];
+  for (file of files) await import(`../../${file}`);
+  for (const declare of postponed) declare();
+}
+
+function afterLoading<Args extends unknown[]>(declare: (...args: Args) => void): (...args: Args) => void {
+  return (...args) => void (postponed?.push(() => declare(...args)) ?? declare(...args));
 }
 
 function declaring(declare: (title: string, implementation: Implementation) => void) {
   return (title: string, implementation: Implementation, ...args: unknown[]) => {
     const repeat = `To repeat: QUORATE_SEED=${SEED} npx ava ${file}`;
     const prefix = file === ownFile ? '' : `${file} › `;
-    declare(prefix + title, (t) => {
+    afterLoading(declare)(prefix + title, (t) => {
       // Teardowns run in reverse order, so these come last.
       t.teardown(() => void (t.passed || t.log(repeat)));
       if (assertNoRealTime !== null) {
@@ -51,11 +58,13 @@ function rejectHook(): never {
 
 const { serial, meta } = ava;
 const { before, after, beforeEach, afterEach } = serial;
+const hook = (declare: typeof before & Partial<Pick<typeof after, 'always'>>) =>
+  Object.assign(afterLoading(declare), declare.always && { always: afterLoading(declare.always) });
 const rejected = Object.assign(rejectHook, { always: rejectHook });
 const hooks =
   kindOf(ownFile) === 'unit'
     ? { before: rejected, after: rejected, beforeEach: rejected, afterEach: rejected }
-    : { before, after, beforeEach, afterEach };
+    : { before: hook(before), after: hook(after), beforeEach: hook(beforeEach), afterEach: hook(afterEach) };
 const test = Object.assign(
   declaring(serial),
   { skip: declaring(serial.skip), only: declaring(serial.only), meta },

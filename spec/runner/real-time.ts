@@ -6,7 +6,6 @@ import { getCallSites } from 'node:util';
 const ROOT = new URL('../..', import.meta.url).href;
 const ADVICE =
   'Pass it a FakeClock. If the test needs a process, name its file *.solo.test.ts or *.system.test.ts.';
-const ONLY = new RegExp(process.env.REAL_TIME_IN ?? '^$');
 
 /** Returns a function that throws if there were such calls since it last ran. */
 export function watchRealTime(): () => void {
@@ -16,8 +15,7 @@ export function watchRealTime(): () => void {
     const sites = getCallSites(4, { sourceMap: false }).slice(2);
     const site = sites.find(({ scriptName }) => !scriptName.endsWith('/clock.ts'));
     if (!site?.scriptName.startsWith(ROOT) || site.scriptName.includes('/node_modules/')) return;
-    if (ONLY.test(site.scriptName))
-      calls.add(`${name} in ${site.scriptName.slice(ROOT.length)}:${site.lineNumber}`);
+    calls.add(`${name} in ${site.scriptName.slice(ROOT.length)}:${site.lineNumber}`);
   };
   const watch = (owner: object, name: string, label = name) => {
     const watched = new Proxy(Reflect.get(owner, name), {

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import test from 'ava';
-import { filesOf, filesOfKind, kindOf } from './kinds.ts';
+import { filesOf, filesOfKind, filesSharingCluster, kindOf } from './kinds.ts';
 
 /** Runs the samples as `npm test` would. */
 function run(QUORATE_SEED: string): Promise<{ code: unknown; output: string }> {
@@ -47,9 +47,12 @@ test('a test without a process fails if it uses real time, and names the line', 
 });
 
 test('CI runs every test file exactly once', (t) => {
-  const files = [...filesOfKind('unit'), ...filesOf('quick'), ...filesOf('extended')].filter((file) =>
-    file.endsWith('.test.ts'),
-  );
+  const files = [
+    ...filesOfKind('unit'),
+    ...filesOf('quick'),
+    ...filesOf('extended'),
+    ...filesSharingCluster(),
+  ].filter((file) => file.endsWith('.test.ts'));
   t.deepEqual(files.sort(), filesOfKind('unit', 'solo', 'slow', 'system'));
   t.deepEqual(['a.test.ts', 'slow.test.ts', 'a.slow.test.ts'].map(kindOf), ['unit', 'unit', 'slow']);
 });

@@ -7,7 +7,7 @@ import { filesOfKind, shards } from './kinds.ts';
 export async function runShard(number: number): Promise<void> {
   const files = filesOfKind('unit');
   const size = Math.ceil(files.length / shards().length);
-  for (const file of files.slice((number - 1) * size, number * size)) await include(file);
+  await include(files.slice((number - 1) * size, number * size));
   // The processes that start later then needn't strip the same types again.
   flushCompileCache();
 }
