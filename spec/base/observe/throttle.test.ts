@@ -1,7 +1,7 @@
 import test from 'ava';
 import { type ThrottleOptions, throttled } from '../../../src/base/observe/throttle.ts';
 
-function setUp(options: ThrottleOptions = {}) {
+function setUp(options: Omit<ThrottleOptions, 'clock'> = {}) {
   const lines: unknown[] = [];
   const clock = { now: 0 };
   return {

@@ -1,4 +1,4 @@
-import { type Clock, SYSTEM_CLOCK } from '../clock.ts';
+import type { Clock } from '../clock.ts';
 import type { Log } from './log.ts';
 
 /** The minimum time between similar lines of a throttled log. */
@@ -11,15 +11,15 @@ export interface ThrottleOptions {
   readonly by?: readonly string[];
   /** How many kinds of line are logged per interval. It bounds memory when a field comes from the network. */
   readonly maxKinds?: number;
-  readonly clock?: Pick<Clock, 'monotonic'>;
+  readonly clock: Pick<Clock, 'monotonic'>;
 }
 
 /**
  * Wraps `log` for events that can occur on every request or message. The next line that gets through reports the
  * number of suppressed lines in its `omitted` field.
  */
-export function throttled(log: Log, options: ThrottleOptions = {}): Log {
-  const { intervalMs = LOG_THROTTLE_MS, by = ['peer'], maxKinds = 1_024, clock = SYSTEM_CLOCK } = options;
+export function throttled(log: Log, options: ThrottleOptions): Log {
+  const { intervalMs = LOG_THROTTLE_MS, by = ['peer'], maxKinds = 1_024, clock } = options;
   const kinds = new Map<string, { readonly at: number; omitted: number }>();
   return (level, event, fields = {}) => {
     const kind = [event, ...by.map((field) => fields[field])].join(' ');
