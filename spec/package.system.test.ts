@@ -37,6 +37,8 @@ test.before(async () => {
   await cp(join(root, 'spec/consumers/project'), application, { recursive: true });
   await mkdir(join(application, 'node_modules'));
   await symlink(home, join(application, 'node_modules/quorate'));
+  // Deno imports only the packages that a project declares.
+  await writeFile(join(application, 'package.json'), '{ "dependencies": { "quorate": "*" } }');
 });
 test.after.always(() => rm(directory, { recursive: true, force: true }));
 
