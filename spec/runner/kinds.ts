@@ -3,10 +3,10 @@
  *
  * | Name               | Runs in                 | Its process | Time |
  * | ------------------ | ----------------------- | ----------- | ---- |
- * | `x.test.ts`        | `npm test`              | a shard     | fake |
- * | `x.solo.test.ts`   | `npm test`              | its own     | real |
- * | `x.slow.test.ts`   | `npm run test:extended` | its own     | fake |
- * | `x.system.test.ts` | `npm run test:extended` | its own     | real |
+ * | `*.test.ts`        | `npm test`              | a shard     | fake |
+ * | `*.solo.test.ts`   | `npm test`              | its own     | real |
+ * | `*.slow.test.ts`   | `npm run test:extended` | its own     | fake |
+ * | `*.system.test.ts` | `npm run test:extended` | its own     | real |
  *
  * The system tests that import spec/shared-cluster.ts run in one shard, on one cluster.
  */
