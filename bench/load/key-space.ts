@@ -1,4 +1,4 @@
-import { setTimeout as pause } from 'node:timers/promises';
+import { SYSTEM_CLOCK } from '../../src/base/clock.ts';
 import { SeededRandom } from '../../testbed/random.ts';
 import type { PeerClient, RunningPeer, SummingPeer } from '../peers/peer.ts';
 import type { Load } from './alternate.ts';
@@ -114,10 +114,10 @@ export class KeySpace implements Totals {
   }
 
   /** Throws unless the counters add up to the acknowledged increments. A replica gets a few seconds to learn them. */
-  async verify(server: Pick<SummingPeer, 'sum'>): Promise<void> {
+  async verify(server: Pick<SummingPeer, 'sum'>, clock = SYSTEM_CLOCK): Promise<void> {
     let sum = await server.sum(this.prefix);
     for (let attempt = 1; attempt < SUM_ATTEMPTS && (sum === null || sum < this.total); attempt += 1) {
-      await pause(SUM_PAUSE_MS);
+      await clock.pause(SUM_PAUSE_MS);
       sum = await server.sum(this.prefix);
     }
     if (sum !== null && sum >= this.total && sum <= this.total + BigInt(this.#unknown)) return;

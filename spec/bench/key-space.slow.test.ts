@@ -2,6 +2,7 @@ import test from 'ava';
 import { increments, KeySpace, PIPELINE } from '../../bench/load/key-space.ts';
 import { WrongSum } from '../../bench/load/sums.ts';
 import type { PeerClient, SummingPeer } from '../../bench/peers/peer.ts';
+import { pausingWith } from '../pausing.ts';
 
 function database(canPipeline: boolean) {
   const values = new Map<string, number>();
@@ -48,7 +49,7 @@ test('verification waits for a sum that lags, and rejects one that is too high',
   const keys = new KeySpace(1);
   keys.acknowledge(5);
   const sums = [4n, 5n];
-  await keys.verify({ sum: async () => sums.shift() ?? null });
+  await keys.verify({ sum: async () => sums.shift() ?? null }, pausingWith());
   t.deepEqual(sums, []);
   await t.throwsAsync(keys.verify({ sum: async () => 6n }), {
     instanceOf: WrongSum,

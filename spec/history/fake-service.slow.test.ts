@@ -1,4 +1,5 @@
 import test from 'ava';
+import { FakeClock } from '../fake-clock.ts';
 import { FakeService, type Flaw } from './fake-service.ts';
 import { Load } from './load.ts';
 import { examine } from './verdict.ts';
@@ -17,17 +18,28 @@ const CAUGHT: Readonly<Record<Exclude<Flaw, 'none'>, RegExp>> = {
   'invents an increment': /no client sent/,
 };
 
+/** Each reading is later than the one before, so that the history shows the order of its events. Pauses end at once. */
+function orderingClock(): FakeClock {
+  let time = 0;
+  return Object.assign(new FakeClock(), {
+    monotonic: () => ++time,
+    pause: async (ms: number) => {
+      time += ms;
+    },
+  });
+}
+
 async function judge(flaw: Flaw, seed: number): Promise<readonly string[]> {
-  const service = new FakeService(3, flaw);
+  const [service, clock] = [new FakeService(3, flaw), orderingClock()];
   try {
     const targets = await service.listen();
-    const load = new Load({ targets, clients: 8, counters: ['stock-1', 'stock-2'], seed });
+    const load = new Load({ targets, clients: 8, counters: ['stock-1', 'stock-2'], seed, clock });
     load.start();
     await load.succeeds(600);
     service.heal();
     await load.succeeds(200);
     await load.stop();
-    return (await examine(targets, load)).violations;
+    return (await examine(targets, load, clock)).violations;
   } finally {
     service.close();
   }

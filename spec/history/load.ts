@@ -1,5 +1,5 @@
 import { Agent, request } from 'node:http';
-import { setTimeout as pause } from 'node:timers/promises';
+import { type Clock, SYSTEM_CLOCK } from '../../src/base/clock.ts';
 import type { NodeId } from '../../src/consensus/paxos/ballot.ts';
 import { SeededRandom } from '../../testbed/random.ts';
 import { begin, type Operation, type Outcome } from './operation.ts';
@@ -21,6 +21,7 @@ export interface LoadOptions {
   readonly pinned?: boolean;
   /** The average pause between a client's operations, in milliseconds. */
   readonly pace?: number;
+  readonly clock?: Clock;
 }
 
 /** The fractions of consistent reads and local reads. The remaining operations are increments. */
@@ -41,6 +42,7 @@ const DIGITS = 1_100;
 export class Load {
   readonly operations: Operation[] = [];
   readonly #options: LoadOptions;
+  readonly #clock: Clock;
   readonly #random: SeededRandom;
   readonly #increments = new Map<string, number>();
   #clients: readonly Promise<void>[] = [];
@@ -52,6 +54,7 @@ export class Load {
 
   constructor(options: LoadOptions) {
     this.#options = options;
+    this.#clock = options.clock ?? SYSTEM_CLOCK;
     this.#random = new SeededRandom(options.seed);
     this.#targets = options.targets;
   }
@@ -103,19 +106,19 @@ export class Load {
       const kind = roll < reads ? 'read' : roll < reads + values ? 'value' : 'increment';
       const isLost = (await this.#operate(agent, target, counter, kind)) === 'lost';
       const wait = pace * 2 * this.#random.next() + (isLost ? RECONNECT_MS : 0);
-      if (wait > 0) await pause(wait, undefined, { signal: this.#stopping.signal }).catch(() => {});
+      if (wait > 0) await this.#clock.pause(wait, { signal: this.#stopping.signal }).catch(() => {});
     }
     agent.destroy();
   }
 
   async #operate(agent: Agent, target: Target, base: string, kind: Operation['kind']): Promise<Outcome> {
     const { counter, amount } = this.#next(base, kind);
-    const operation = begin({ kind, node: target.node, counter, amount, start: performance.now() });
+    const operation = begin({ kind, node: target.node, counter, amount, start: this.#clock.monotonic() });
     this.operations.push(operation);
     const path = { increment: '', value: '/value', read: '/consistent_value' }[kind];
     const body = kind === 'increment' ? amount.toString() : null;
     const reply = await exchange(agent, `${target.url}/counter/${counter}${path}`, body);
-    operation.end = performance.now();
+    operation.end = this.#clock.monotonic();
     operation.outcome = outcomeOf(kind, reply.status);
     if (reply.status === 200) operation.value = BigInt(reply.body);
     operation.unresponsive = reply.unreachable;

@@ -1,5 +1,5 @@
 import { Agent } from 'node:http';
-import { setTimeout as pause } from 'node:timers/promises';
+import { SYSTEM_CLOCK } from '../../src/base/clock.ts';
 import { kept } from './kept.ts';
 import { linearizable } from './linearizable.ts';
 import { exchange, type Target } from './load.ts';
@@ -26,7 +26,11 @@ const SOCKETS = 16;
  * Call this after all faults have healed. Checks that nothing was lost or duplicated, that all nodes agree, and that no
  * two responses contradict each other.
  */
-export async function examine(targets: readonly Target[], { operations }: Operations): Promise<Verdict> {
+export async function examine(
+  targets: readonly Target[],
+  { operations }: Operations,
+  clock = SYSTEM_CLOCK,
+): Promise<Verdict> {
   const violations: string[] = [];
   const counters = [...new Set(operations.map(({ counter }) => counter))];
   const agent = new Agent({ keepAlive: true, maxSockets: SOCKETS });
@@ -56,19 +60,19 @@ export async function examine(targets: readonly Target[], { operations }: Operat
   }
 
   await Promise.all(counters.map(agreedTotal));
-  const since = performance.now();
+  const since = clock.monotonic();
   let agreedWithin = 0;
   await Promise.all(
     [...totals].map(async ([counter, total]) => {
       for (;;) {
         const dissent = await dissenter(counter, total);
         if (dissent === null) return;
-        agreedWithin = performance.now() - since;
+        agreedWithin = clock.monotonic() - since;
         if (agreedWithin > CONVERGENCE_TIMEOUT_MS) {
           violations.push(`${dissent} within ${CONVERGENCE_TIMEOUT_MS} ms`);
           return;
         }
-        await pause(POLL_MS);
+        await clock.pause(POLL_MS);
       }
     }),
   );

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { isFull } from '../extent.ts';
 import { failsItsScript, findSeed, readPins, simulate } from './catch.ts';
@@ -41,6 +41,14 @@ for (const mutant of [...MUTANTS, ...SCRIPTED_MUTANTS, ...ADMISSION_MUTANTS]) {
     t.not(mutate(mutant, source), source);
   });
 }
+
+test('every mutant that names a test names a file that exists', (t) => {
+  for (const {
+    name,
+    test: [file],
+  } of [...SCRIPTED_MUTANTS, ...ADMISSION_MUTANTS])
+    t.true(existsSync(new URL(`../${file}`, import.meta.url)), name);
+});
 
 test('every mutant has a unique name, and at least 10 are run', (t) => {
   t.true(MUTANTS.filter(isSampled).length >= 10);

@@ -182,7 +182,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/transport/prober.ts',
     from: 'payload.writeUInt16BE(inboxAge);',
     to: '',
-    test: ['simulation/backlog.test.ts', 'busy leader:'],
+    test: ['simulation/backlog.slow.test.ts', 'busy leader:'],
   },
   {
     name: 'a queued batch is submitted again',
@@ -190,7 +190,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/batching/delivery.ts',
     from: ' + environment.queuing',
     to: '',
-    test: ['simulation/backlog.test.ts', 'busy origin:'],
+    test: ['simulation/backlog.slow.test.ts', 'busy origin:'],
   },
   {
     name: 'a queued accept is sent again',
@@ -198,7 +198,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/paxos/broadcast.ts',
     from: 'this.canHedge ? 0 : this.#context.environment.queuing',
     to: '0',
-    test: ['simulation/backlog.test.ts', 'busy origin and other:'],
+    test: ['simulation/backlog.slow.test.ts', 'busy origin and other:'],
   },
   {
     name: 'a term whose replies are queued counts as stuck',
@@ -206,7 +206,7 @@ export const SCRIPTED_PARTIAL_MUTANTS: readonly TestedMutant[] = [
     file: 'consensus/sync/term.ts',
     from: 'minTimeout) + queuing',
     to: 'minTimeout)',
-    test: ['simulation/backlog.test.ts', 'busy leader:'],
+    test: ['simulation/backlog.slow.test.ts', 'busy leader:'],
   },
   {
     name: 'a read that needs only a majority waits with the others',

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { stripVTControlCharacters } from 'node:util';
 
@@ -15,9 +16,11 @@ const CLEAR_LINE = isTTY ? '\r\x1b[K' : '';
 export async function runTests(variables: Record<string, string>, args: readonly string[]): Promise<boolean> {
   const ava = spawn(process.execPath, [AVA, ...(isTTY ? ['--color'] : []), ...args], {
     env: { ...process.env, ...variables },
-    stdio: ['ignore', 'pipe', 'inherit'],
+    stdio: ['ignore', 'pipe', 'pipe'],
   });
   const closed = once(ava, 'close');
+  // This has what the code under test prints, which matters only if something fails.
+  const printed = text(ava.stderr);
   // AVA then lists the tests that were running, and stops its processes.
   const interrupt = () => ava.kill('SIGINT');
   process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
@@ -26,8 +29,9 @@ export async function runTests(variables: Record<string, string>, args: readonly
   for await (const line of createInterface(ava.stdout)) report.add(line);
   clearInterval(timer);
   process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
-  console.log(report.ending);
   const [code] = await closed;
+  if (code !== 0) process.stdout.write(CLEAR_LINE + (await printed));
+  console.log(report.ending);
   return code === 0;
 }
 
@@ -39,24 +43,28 @@ class Report {
   readonly #lacking = new Map<string, number>();
   /** Everything else waits for the end, where no progress can push it out of sight. */
   readonly #kept: string[] = [];
-  /** Whether the lines that are indented further belong to a test whose result was just counted. */
+  /** Whether the lines that are indented further are the log of a test that has passed. */
   #isInLog = false;
 
   add(line: string): void {
-    const text = stripVTControlCharacters(line);
-    if (this.#isInLog && text.startsWith('    ')) return;
+    const plain = stripVTControlCharacters(line);
+    if (this.#isInLog && plain.startsWith('    ')) return;
     this.#isInLog = true;
-    if (/^ {2}[✔√] /.test(text)) this.#passed += 1;
-    else if (/^ {2}[✘×] \[fail\]/.test(text)) {
+    if (/^ {2}[✔√] /.test(plain)) this.#passed += 1;
+    else if (/^ {2}[✘×] \[fail\]/.test(plain)) {
       this.#failed += 1;
       console.log(CLEAR_LINE + line);
-    } else if (text.startsWith('  - [skip] ')) {
-      const needs = /\(needs (.+)\)$/.exec(text)?.[1];
+      // AVA prints a test's log only here, and not with the details of its failure.
+      this.#keep(line);
+    } else if (plain.startsWith('  - [skip] ')) {
+      const needs = /\(needs (.+)\)$/.exec(plain)?.[1];
       if (needs !== undefined) this.#lacking.set(needs, (this.#lacking.get(needs) ?? 0) + 1);
-    } else {
-      this.#isInLog = false;
-      this.#kept.push(line);
-    }
+    } else this.#keep(line);
+  }
+
+  #keep(line: string): void {
+    this.#isInLog = false;
+    this.#kept.push(line);
   }
 
   get progress(): string {

@@ -5,6 +5,7 @@ import { exportCounters } from '../../../src/app/cli/export.ts';
 import { type ImportOptions, importCounters } from '../../../src/app/cli/import.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
+import { pausingWith } from '../../pausing.ts';
 import { ask, serve } from '../../protocols/http/harness.ts';
 import type { TestServiceOptions } from '../node/test-service.ts';
 import { fileWith, recordsIn } from './backups.ts';
@@ -28,7 +29,7 @@ const POLICIES = parsePolicies(`policies:
     plans: { free: { limit: 10/day }, pro: { limit: 100/day } }
 `);
 
-/** What the commands have printed. The tests that use them must be serial. */
+/** What the commands have printed. */
 export const printed: string[] = [];
 console.log = console.error = (line: string) => void printed.push(line);
 
@@ -40,6 +41,7 @@ export async function customerSite(t: ExecutionContext, options: TestServiceOpti
   const { port, service } = await serve(t, { cluster, ...options });
   service.policies = POLICIES;
   const node = [`127.0.0.1:${port}`];
+  const commandClock = pausingWith();
   const pass = (ms: number) => {
     clock.now += ms;
   };
@@ -55,7 +57,7 @@ export async function customerSite(t: ExecutionContext, options: TestServiceOpti
   }
   async function backUp(): Promise<string> {
     const output = await fileWith(t, '');
-    await exportCounters({ node, output });
+    await exportCounters({ node, output, clock: commandClock });
     return output;
   }
   return {
@@ -70,7 +72,7 @@ export async function customerSite(t: ExecutionContext, options: TestServiceOpti
     import(file: string, flags: Partial<ImportOptions> = {}): Promise<number> {
       pass(1);
       printed.length = 0;
-      return importCounters(file, { node, ...flags });
+      return importCounters(file, { node, clock: commandClock, ...flags });
     },
     /** Gives sweeps and purges time to finish. */
     idle: () => cluster.tick(400),

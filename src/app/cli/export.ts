@@ -7,7 +7,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
-import { SYSTEM_CLOCK } from '../../base/clock.ts';
+import { type Clock, SYSTEM_CLOCK } from '../../base/clock.ts';
 import type { StreamedResponse } from '../../base/net/http-client.ts';
 import { makePrivate, PRIVATE_MODE } from '../../base/runtime/private-file.ts';
 import { type Address, foundersOf, syncDirectory } from '../../consensus/index.ts';
@@ -28,6 +28,7 @@ export interface ExportFlags {
   readonly local?: true;
   /** The data directory of a stopped node. */
   readonly data?: string;
+  readonly clock?: Clock;
 }
 
 type File = AsyncIterable<Buffer | string>;
@@ -49,7 +50,7 @@ export async function exportCounters(options: ExportFlags): Promise<void> {
     summary,
     unreachable,
     stale = [],
-  } = await (data === undefined ? fromNode(options) : fromDirectory(data, output));
+  } = await (data === undefined ? fromNode(options) : fromDirectory(data, options));
   const { counters, entries, incomplete, damaged, partial } = summary;
   const damage = { ...(damaged > 0 && { damaged, stale }), ...(partial && { partial }) };
   if (options.json && output !== undefined)
@@ -76,10 +77,10 @@ export async function exportCounters(options: ExportFlags): Promise<void> {
 }
 
 /** Verifies the backup while it writes it, so that a backup that `quorate import` would reject never replaces a good one. */
-async function save(file: File, output: string | undefined): Promise<Exported['summary']> {
+async function save(file: File, { output, clock }: ExportFlags): Promise<Exported['summary']> {
   const parser = new BackupParser();
   const { summary } = parser;
-  const progress = new ProgressLine();
+  const progress = new ProgressLine(clock);
   async function* shown() {
     for await (const chunk of parser.verified(file)) {
       const share = (summary.counters + summary.entries) / Math.max(1, summary.size);
@@ -149,11 +150,11 @@ interface Download {
  * has to start over. A pipe can't, so it fails instead of getting parts of two snapshots.
  */
 export async function download<T>(
-  { node: nodes, output }: Pick<ExportFlags, 'node' | 'output'>,
+  { node: nodes, output, clock }: Pick<ExportFlags, 'node' | 'output' | 'clock'>,
   { what, open }: Download,
   write: (body: File, node: Target, headers: IncomingHttpHeaders) => Promise<T>,
 ): Promise<T> {
-  const cluster = new OneCluster(nodes);
+  const cluster = new OneCluster(nodes, clock);
   const isFile = output !== undefined && (await stat(output).catch(() => null))?.isFile() !== false;
   let firstNode: Target | undefined;
   let wasInterrupted = false;
@@ -183,17 +184,17 @@ export async function download<T>(
       response.body.destroy();
     }
   };
-  const tryAll = () => failOver(nodes, attempt);
+  const tryAll = () => failOver(nodes, attempt, clock);
   return tryAll().catch(async (error: unknown) => {
     if (!(error instanceof UnavailableError) || firstNode === undefined) throw error;
     // Nodes can't take a snapshot while a state transfer is in progress.
-    if (!wasInterrupted && !(await waitForTransfer(firstNode))) throw error;
-    return isFile ? withRetries(tryAll) : tryAll();
+    if (!wasInterrupted && !(await waitForTransfer(firstNode, clock))) throw error;
+    return isFile ? withRetries(tryAll, new Set(), clock) : tryAll();
   });
 }
 
 function fromNode(options: ExportFlags): Promise<Exported> {
-  const { node: nodes, local, output } = options;
+  const { node: nodes, local } = options;
   const path = local ? '/export?consistency=local' : '/export';
   const open: Download['open'] = (node, signal) => streamFrom(node, path, signal);
   return download(options, { what: 'export', open }, async (body, source, headers) => {
@@ -201,11 +202,11 @@ function fromNode(options: ExportFlags): Promise<Exported> {
     if (local && nodes.length > 1 && !(await hasAllCounters(source)))
       throw new UnavailableError(`${source} may lack counters; to export it anyway, list no other node`);
     const unreachable = String(headers['counter-unreachable'] ?? '').split(', ');
-    return { source, summary: await save(body, output), unreachable: unreachable.filter(Boolean) };
+    return { source, summary: await save(body, options), unreachable: unreachable.filter(Boolean) };
   });
 }
 
-async function fromDirectory(directory: string, output: string | undefined): Promise<Exported> {
+async function fromDirectory(directory: string, options: ExportFlags): Promise<Exported> {
   const { withStoredSnapshot } = await import('./stopped-node.ts');
   let damaged = 0;
   const report = ({ message }: Error) => {
@@ -233,6 +234,6 @@ async function fromDirectory(directory: string, output: string | undefined): Pro
       clock: SYSTEM_CLOCK,
     } as const;
     const file = writeBackup(provenance, backup, () => setImmediate());
-    return { source: directory, summary: await save(file, output), unreachable: [], stale: stale.names };
+    return { source: directory, summary: await save(file, options), unreachable: [], stale: stale.names };
   });
 }

@@ -1,4 +1,6 @@
 /** `quorate import`: verifies a backup, then restores its horizon, its counters and its entries, in that order. */
+
+import { SYSTEM_CLOCK } from '../../base/clock.ts';
 import { COUNTERS_PER_IMPORT } from '../../base/limits.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { quote } from '../../base/observe/quote.ts';
@@ -93,7 +95,7 @@ export async function sendBackup(backup: OpenBackup, options: ImportOptions) {
   const { pages: read, summary, times } = backup;
   const [requests, tally] = [new ImportRequests(options, times), new Tally(options.overwrite ?? false)];
   const restore = new Restorer(options, requests, tally, new RestoredCounters(summary.counters, read()));
-  const progress = new ProgressLine();
+  const progress = new ProgressLine(options.clock);
   const total = summary.counters + summary.entries;
   let done = 0;
   try {
@@ -127,10 +129,13 @@ export async function sendBackup(backup: OpenBackup, options: ImportOptions) {
 }
 
 /** A node that was hung or cut off can apply its request when it recovers, after clients have resumed. A dead one can't. */
-async function riskOf(nodes: Iterable<Target>, { overwrite }: ImportOptions): Promise<string | null> {
+async function riskOf(
+  nodes: Iterable<Target>,
+  { overwrite, clock = SYSTEM_CLOCK }: ImportOptions,
+): Promise<string | null> {
   const running: Target[] = [];
   for (const node of nodes) {
-    const isDead = await requestNode(node, '/livez').then(
+    const isDead = await requestNode(node, '/livez', { clock }).then(
       () => false,
       ({ code }) => code === 'ECONNREFUSED',
     );

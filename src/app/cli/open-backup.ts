@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { ago, plural } from '../../../dashboard/format.ts';
+import type { Clock } from '../../base/clock.ts';
 import { explain } from '../../base/observe/explain.ts';
 import { quote } from '../../base/observe/quote.ts';
 import { unlessGiven } from '../../base/runtime/node-command.ts';
@@ -27,6 +28,7 @@ import { formatCounters, formatRecords, formatTime, ProgressLine } from './outpu
 export interface BackupSelection extends Moment {
   readonly counter?: readonly string[];
   readonly prefix?: readonly string[];
+  readonly clock?: Clock;
 }
 
 export type Summary = BackupParser['summary'];
@@ -138,14 +140,16 @@ class Filter {
   readonly #missing: Set<string>;
   readonly #unusedPrefixes: Set<string>;
   readonly #onRecord: OnRecord;
+  readonly #clock: Clock | undefined;
   #lastEntryAt = 0;
 
-  constructor({ counter = [], prefix = [] }: BackupSelection, onRecord: OnRecord) {
+  constructor({ counter = [], prefix = [], clock }: BackupSelection, onRecord: OnRecord) {
     this.#names = new Set(counter);
     this.#missing = new Set(counter);
     this.#prefixes = prefix;
     this.#unusedPrefixes = new Set(prefix);
     this.#onRecord = onRecord;
+    this.#clock = clock;
   }
 
   get #selectsAll(): boolean {
@@ -163,7 +167,7 @@ class Filter {
   }
 
   async verify(chunks: Chunks): Promise<Summary> {
-    const [parser, progress] = [new BackupParser(), new ProgressLine()];
+    const [parser, progress] = [new BackupParser(), new ProgressLine(this.#clock)];
     const selected = { counters: 0, entries: 0 };
     const { summary } = parser;
     try {

@@ -118,12 +118,12 @@ export class Tokens implements Access {
   readonly #revoked = new Map<string, string>();
   #names: ReadonlySet<string | null> = new Set();
   readonly #pools = new Pools();
-  readonly #log: Log | undefined;
+  readonly #log: Log;
 
   /** Failures to authenticate go to `log`. */
-  constructor(log?: Log, clock: Clock = SYSTEM_CLOCK) {
+  constructor(log: Log = () => {}, clock: Clock = SYSTEM_CLOCK) {
     const by = ['protocol', 'from', 'token', 'reason'];
-    this.#log = log && throttled(log, { by, maxKinds: MAX_LOGGED_AUTH_FAILURES, clock });
+    this.#log = throttled(log, { by, maxKinds: MAX_LOGGED_AUTH_FAILURES, clock });
   }
 
   authenticate(secret: string, name: string | null): Client | null {
@@ -144,7 +144,7 @@ export class Tokens implements Access {
         : secret
           ? 'unknown token'
           : 'no token';
-    this.#log?.('warn', 'authentication failed', { protocol, from, token, reason });
+    this.#log('warn', 'authentication failed', { protocol, from, token, reason });
   }
 
   /** The new permissions apply immediately, including to connected clients. */

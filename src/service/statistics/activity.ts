@@ -51,10 +51,9 @@ export class Activity {
   #intervals = [this.#current];
   /**
    * Two generations approximate an LRU cache. They are outside the heap, where each entry would live just long enough to be promoted,
-   * and a busy node would keep stalling for full garbage collections.
+   * and a busy node would keep stalling for full garbage collections. They take megabytes, so the first write with bounds creates them.
    */
-  #bounds = newGeneration();
-  #olderBounds = newGeneration();
+  #generations: [newer: Memtable, older: Memtable] | null = null;
 
   /** Records `writes` to a counter, `rejected` of which were rejected. `bounds` is null for a write that takes none. */
   record(name: string, writes: number, rejected: number, bounds: Bounds | null): void {
@@ -84,15 +83,17 @@ export class Activity {
   /** The bounds of the counter's last write that had any. They come with each request, so the counter doesn't store them. */
   boundsOf(name: string): UpperBounds | null {
     const key = EncodedKey.ofText(name);
-    const generation = [this.#bounds, this.#olderBounds].find((one) => one.find(key) !== 0);
+    const generation = this.#generations?.find((one) => one.find(key) !== 0);
     return generation === undefined ? null : decodeBounds(generation.read(generation.find(key)));
   }
 
   #remember(name: string, bounds: Bounds): void {
+    this.#generations ??= [newGeneration(), newGeneration()];
+    const newer = this.#generations[0];
     // Bounds that keep changing their size leave gaps.
-    if (this.#bounds.size === REMEMBERED_BOUNDS || this.#bounds.usedBytes > GENERATION_BYTES)
-      [this.#bounds, this.#olderBounds] = [this.#olderBounds.recycle(), this.#bounds];
+    if (newer.size === REMEMBERED_BOUNDS || newer.usedBytes > GENERATION_BYTES)
+      this.#generations = [this.#generations[1].recycle(), newer];
     const bytes = encoded(bounds);
-    this.#bounds.set(EncodedKey.ofText(name), bytes, 0, bytes.length, 0);
+    this.#generations[0].set(EncodedKey.ofText(name), bytes, 0, bytes.length, 0);
   }
 }

@@ -1,5 +1,6 @@
 /** The requests of an import. Each record is sent until it has a final outcome, at whichever node takes it. */
 import * as z from 'zod';
+import { type Clock, SYSTEM_CLOCK } from '../../../base/clock.ts';
 import { compiled, tryParseJson } from '../../../base/json.ts';
 import type { BackupTimes } from '../../../service/backup/live-import.ts';
 import { type BackupRecord, isEntry, RestoreResult } from '../../../service/backup/records.ts';
@@ -13,6 +14,7 @@ export interface Destination {
   readonly overwrite?: true;
   /** During a restore: the SHA-256 of the backup that the cluster awaits. */
   readonly backup?: string;
+  readonly clock?: Clock;
 }
 
 /** The fields of a request that say what to do with its records. */
@@ -40,6 +42,7 @@ function resultsIn(body: string, expected: number): RestoreResult[] | null {
 export class ImportRequests {
   readonly #to: Destination;
   readonly #times: BackupTimes;
+  readonly #clock: Clock;
   readonly #failover: Failover;
   readonly #cluster: OneCluster;
   /** The reasons for waiting that have been printed. Concurrent requests usually have the same one. */
@@ -52,8 +55,9 @@ export class ImportRequests {
   constructor(to: Destination, times: BackupTimes) {
     this.#to = to;
     this.#times = times;
-    this.#failover = new Failover(to.node);
-    this.#cluster = new OneCluster(to.node);
+    this.#clock = to.clock ?? SYSTEM_CLOCK;
+    this.#failover = new Failover(to.node, this.#clock);
+    this.#cluster = new OneCluster(to.node, this.#clock);
   }
 
   /** The nodes that have not completed a request that was sent after one whose outcome is unknown. */
@@ -74,7 +78,8 @@ export class ImportRequests {
     const { overwrite = false, backup } = this.#to;
     const json = { horizon, overwrite, backup };
     return this.#retry(async (node, signal) => {
-      const response = await requestNode(node, '/import', { json, accept: 'application/json', signal });
+      const request = { json, accept: 'application/json', signal, clock: this.#clock };
+      const response = await requestNode(node, '/import', request);
       if (resultsIn(expectOk(node, response).body, 0) === null) throw unexpectedResponse(node);
     });
   }
@@ -95,6 +100,7 @@ export class ImportRequests {
       () =>
         this.#failover.run((node, signal) => this.#cluster.expect(node).then(() => attempt(node, signal))),
       this.#printed,
+      this.#clock,
     );
 
   /** Rejects if no record got a final outcome. */
@@ -109,6 +115,7 @@ export class ImportRequests {
       json: { ...list, ...mode, backup: this.#to.backup },
       accept: 'application/json',
       signal,
+      clock: this.#clock,
     };
     const earlierDoubts = this.#doubts;
     const response = await requestNode(node, '/import', request).catch((error: unknown) => {
