@@ -11,24 +11,7 @@ const ROOT = join(import.meta.dirname, '../..');
 const RELEASES = join(import.meta.dirname, 'releases');
 
 /** The deliberate changes since the latest release, under the words with which the changelog announces them. */
-const EXCEPTIONS: Record<string, RegExp> = {
-  'A node without `--tokens` listens on': /^quorate start --listen lost: default/,
-  '`--minority reject` is the default': /^quorate start --minority lost: default/,
-  'Rename `QUORATE_NODE` to `QUORATE_NODES`': /--node lost: variable QUORATE_NODE$/,
-  'The cluster version is gone': /(clusterVersion|quorate_cluster_version_info) was removed$/,
-  'Remove `unavailable=allow`': /^GET \/gateway\/\{name\} 200.body.application\/json.outcome was removed$/,
-  'The options of 1.x are unknown': /^quorate [a-z ]+ --(history|plan|replace|unset|retain) was removed$/,
-};
-
-/** Limits that the nodes of 2.1.0 enforced, although their document left them out. No request that worked is affected. */
-const CORRECTIONS = [
-  /^POST \/import request.body.application\/json rejects other fields$/,
-  /^POST \/import request.body.application\/json.horizon has the exclusiveMaximum 4503599627370496 /,
-  /^POST \/import request.body.application\/json.complete no longer accepts anything$/,
-  /^POST \/(import|config) request.body.application\/json.backup has the (pattern \S+|format sha256_hex) instead of none$/,
-  /^POST \/config request.body.application\/json.epoch has the maximum 9007199254740991 /,
-  /^POST \/config request.body.application\/json.forget\[\] has the maxLength 260 /,
-];
+const EXCEPTIONS: Record<string, RegExp> = {};
 
 const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 const releases = globSync('*/openapi.ndjson', { cwd: RELEASES }).map(dirname);
@@ -42,7 +25,7 @@ for (const release of releases) {
       ...nameBreaks(JSON.parse(read('metrics.json')), documentedMetrics(ROOT)),
       ...nameBreaks(JSON.parse(read('command-line.json')), await commandLineOf(ROOT)),
     ];
-    const exceptions = release === version ? [] : [...Object.values(EXCEPTIONS), ...CORRECTIONS];
+    const exceptions = release === version ? [] : Object.values(EXCEPTIONS);
     t.deepEqual(
       breaks.filter((one) => !exceptions.some((exception) => exception.test(one))),
       [],

@@ -1,4 +1,4 @@
-/** Tests that needs.solo.test.ts runs with and without CI. */
+/** Tests that needs.system.test.ts runs with and without CI. */
 import test from 'ava';
 import { needing, programs } from '../needs.ts';
 

@@ -6,7 +6,7 @@ import test from 'ava';
 /** Runs the tests in needs/sample.ts, and returns the exit code and one line for each. */
 function run(CI: string): Promise<[code: unknown, ...results: string[]]> {
   const ava = join(import.meta.dirname, '../node_modules/ava/entrypoints/cli.js');
-  const env = { PATH: process.env.PATH, LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH, CI };
+  const env = { PATH: process.env.PATH, CI };
   const args = [ava, '--tap', '--config', join(import.meta.dirname, 'needs/ava.config.mjs')];
   return new Promise((resolve) =>
     execFile(process.execPath, args, { env }, (error, output) =>
