@@ -380,7 +380,7 @@ test('Koa: a body that fails after the handler has returned costs nothing', asyn
   });
   const send = await listening(t, app.listen(0, '127.0.0.1'));
   t.is((await send()).status, 500);
-  await t.throwsAsync(send());
+  t.is((await send()).status, 500);
   await quorate.flush();
   t.like(await admin.available(name), { value: 0n, held: 0n });
 });
