@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os';
 import { filesOf } from './spec/runner/kinds.ts';
 
 const tier = process.env.QUORATE_TESTS;
@@ -19,8 +20,8 @@ export default {
   extensions: ['ts'],
   // With processes instead of threads, a native crash fails only one file.
   workerThreads: false,
-  // CI has two cores, and tests with processes spend much of their time waiting.
-  concurrency: 4,
+  // One file with a cluster keeps a core busy. More files would only add idle nodes, which use CPU too.
+  concurrency: availableParallelism(),
   // This is an idle timeout: it resets whenever any test finishes. A full test can try a thousand seeds.
   timeout: tier === 'full' ? '30m' : '5m',
 };
