@@ -30,7 +30,8 @@ const accepted = new Map<string, Handle>();
 const servers = new Set<Server>();
 
 const LISTENERS = Object.entries({
-  'net.client.socket': (message: unknown): void => void dialed.set((message as { socket: Tracked }).socket, null),
+  'net.client.socket': (message: unknown): void =>
+    void dialed.set((message as { socket: Tracked }).socket, null),
   'net.server.socket': (message: unknown) => {
     const { _handle, remoteAddress, remotePort, localPort } = (message as { socket: Tracked }).socket;
     if (_handle) accepted.set(`${remoteAddress} ${remotePort} ${localPort}`, _handle);

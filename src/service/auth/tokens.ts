@@ -121,9 +121,9 @@ export class Tokens implements Access {
   readonly #log: Log;
 
   /** Failures to authenticate go to `log`. */
-  constructor(log: Log = () => {}, clock: Clock = SYSTEM_CLOCK) {
+  constructor(log?: Log, clock: Clock = SYSTEM_CLOCK) {
     const by = ['protocol', 'from', 'token', 'reason'];
-    this.#log = throttled(log, { by, maxKinds: MAX_LOGGED_AUTH_FAILURES, clock });
+    this.#log = log ? throttled(log, { by, maxKinds: MAX_LOGGED_AUTH_FAILURES, clock }) : () => {};
   }
 
   authenticate(secret: string, name: string | null): Client | null {
