@@ -153,7 +153,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/state/state.ts',
     from: 'assumesHistory !== undefined &&',
     to: 'false &&',
-    test: ['service/api/guards.test.ts', 'a node without the policy protects a counter with history'],
+    test: ['service/api/guards.slow.test.ts', 'a node without the policy protects a counter with history'],
   },
   {
     name: 'a period with a hold is sealed',
@@ -220,7 +220,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/limits/bounds.ts',
     from: '<= MAX_RESTRICTED_METERS',
     to: '<= MAX_METERS',
-    test: ['service/api/guards.test.ts', 'without assign, the parameters'],
+    test: ['service/api/guards.slow.test.ts', 'without assign, the parameters'],
   },
   {
     name: 'a key stores period-ended',
@@ -228,7 +228,7 @@ export const SCRIPTED_POLICIES_MUTANTS: readonly TestedMutant[] = [
     file: 'counter/entries/keys.ts',
     from: 'isTransient(result)',
     to: "result.type === 'plan unknown'",
-    test: ['service/api/guards.test.ts', 'period-ended uses up no key'],
+    test: ['service/api/guards.slow.test.ts', 'period-ended uses up no key'],
   },
   {
     name: 'finalizing ignores the slots in flight',

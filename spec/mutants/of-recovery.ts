@@ -88,7 +88,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = inSimulation('entries', [
   },
 ]);
 
-const TESTS = 'service/api/recovery.test.ts';
+const TESTS = 'service/api/recovery.slow.test.ts';
 
 /** These need a history that a random search rarely finds. */
 export const SCRIPTED_RECOVERY_MUTANTS: readonly TestedMutant[] = [

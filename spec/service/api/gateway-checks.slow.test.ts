@@ -1,8 +1,8 @@
 /** What a check does to a counter's TTL, to a retry and to later checks, through `/gateway` and Envoy's rate limit service alike. */
 import { readFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
-import { Quorate } from '../../../clients/js/src/quorate.ts';
 import { parsePolicies } from '../../../src/counter/policy/file.ts';
+import { clientOf } from '../../client/idle-clock.ts';
 import { TestCluster } from '../../consensus/engine/test-cluster.ts';
 import { descriptor, rateLimitClient } from '../../protocols/grpc/rate-limit-client.ts';
 import { serveGrpc } from '../../protocols/grpc/serve.ts';
@@ -142,7 +142,7 @@ test('an oversized cost on an unused counter fails checks only until an amount f
 
 test("a cost that the middleware rejects doesn't block its free routes", async (t) => {
   const { next } = await start(t);
-  const quorate = new Quorate({ nodes: [`http://127.0.0.1:${next().port}`], timeout: 60_000 });
+  const quorate = clientOf(t, [`http://127.0.0.1:${next().port}`]);
   const statuses = [];
   for (const cost of [0, 2000, 0]) {
     const handler = quorate.middleware.fetch({ name: () => 'edge/billed=a', cost, fail: 'closed' })(
