@@ -49,6 +49,8 @@ class Report {
   add(line: string): void {
     const plain = stripVTControlCharacters(line);
     if (this.#isInLog && plain.startsWith('    ')) return;
+    // A stack has a frame of AVA's for each earlier test of the process.
+    if (/^ +at .*\/node_modules\/ava\//.test(plain)) return;
     this.#isInLog = true;
     if (/^ {2}[✔√] /.test(plain)) this.#passed += 1;
     else if (/^ {2}[✘×] \[fail\]/.test(plain)) {

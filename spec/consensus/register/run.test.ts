@@ -1,4 +1,4 @@
-/** Merging the votes of runs into a record. Their bytes are tested in codec/runs.test.ts. */
+/** Merging the votes of runs into a record. Their bytes are tested in codec/runs.slow.test.ts. */
 import test from 'ava';
 import * as fc from 'fast-check';
 import { compareBallots, compareVotes } from '../../../src/consensus/paxos/ballot.ts';

@@ -207,7 +207,7 @@ test('a retry at another node gets the same status, body and headers for 24 hour
     first,
     requests.map(([, , status, headers]) => ({ status, headers: { ...headers, date: undefined } })),
   );
-  // Only the wait of a rejection changes. See replays.test.ts.
+  // Only the wait of a rejection changes. See replays.slow.test.ts.
   const lasting = (replies: typeof first) => replies.map((one) => (one.status === 409 ? one.status : one));
   for (const [delay, wait] of [
     [5_000, '55'],
