@@ -1,6 +1,7 @@
 """The tests of what is specific to this client run against three nodes with examples/policies.yaml.
 
-spec/client/python-and-go.system.test.ts starts those. The rules that all clients share are tested in spec/client/scenarios.
+spec/client/python-and-go.system.test.ts starts those.
+The rules that all clients share are tested in spec/client/scenarios.
 """
 
 import http.client
